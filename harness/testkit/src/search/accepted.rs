@@ -186,7 +186,11 @@ impl Accepted {
     }
 
     fn summarize(&self) -> String {
-        summarize(self.differences.iter()).replace(VARIES, "*")
+        let text = summarize(self.differences.iter()).replace(VARIES, "*");
+        match &self.replay {
+            Some(change) if self.names_change() => format!("{text}, after {change}"),
+            _ => text,
+        }
     }
 }
 

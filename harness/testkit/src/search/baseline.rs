@@ -146,7 +146,13 @@ pub(super) fn replay<C: Subject>(
         }
         failure
     } else if let Some(missed) = run.missed.first().filter(|_| is_empty && case.needs_effect()) {
-        run.violation = Some(no_effect(&not_injected(missed)));
+        let mut violation = no_effect(&not_injected(missed));
+        if missed.fault.is_change() {
+            let known = case.changes(&expected).map(|it| it.0).unwrap_or_default();
+            violation.details.push(suggest_changes(missed, &known));
+            violation.remedies.clear();
+        }
+        run.violation = Some(violation);
         Failure::without_faults(&run, 2)
     } else {
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
@@ -206,10 +212,34 @@ pub(super) fn confirm<C: Subject>(
     failure
 }
 
+/// Lists the changes of the requested field, or else the fields that have changes.
+fn suggest_changes(missed: &Injection, known: &[Injection]) -> String {
+    let own = known.iter().filter(|it| it.moment.object == missed.moment.object);
+    let own = Vec::from_iter(own.map(ToString::to_string));
+    let fields =
+        std::collections::BTreeSet::from_iter(known.iter().map(|it| it.moment.object.as_str()));
+    if known.is_empty() {
+        "enable spec changes or an upgrade to replay it".to_owned()
+    } else if own.is_empty() {
+        format!("there are changes for {}", Vec::from_iter(fields).join(", "))
+    } else {
+        format!("this field's changes are {}", own.join(", "))
+    }
+}
+
 /// Describes a fault that a run has missed.
 fn not_injected(injection: &Injection) -> String {
     match injection.fault.is_change() {
         true => format!("the test has no change `{injection}`"),
         false => format!("the moment of `{injection}` was never reached"),
     }
+}
+
+#[test]
+fn unknown_change_gets_the_nearest_valid_ones() {
+    let all: Schedule =
+        "set-field@A/a .x, set-field@A/a .y, remove-field@A/a .x".parse().expect("valid");
+    let known = &all.0[..1];
+    assert_eq!(suggest_changes(&all.0[1], known), "there are changes for .x");
+    assert_eq!(suggest_changes(&all.0[2], known), "this field's changes are set-field@A/a .x");
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Failure, Injection, Schedule};
+use super::{Failure, Fault, Injection, Schedule};
 
 /// Returns the verb, the resource and the subresource at the last fault.
 fn request(schedule: &Schedule) -> Option<(&str, &str, Option<&str>)> {
@@ -21,7 +21,11 @@ fn request(schedule: &Schedule) -> Option<(&str, &str, Option<&str>)> {
 fn is_same_change(one: &Injection, two: &Injection) -> bool {
     one.moment.verb == two.moment.verb
         && match one.fault.is_repair() || two.fault.is_repair() {
-            true => one.fault == two.fault,
+            true => {
+                one.fault == two.fault
+                    || (one.fault.is_repair() == two.fault.is_repair()
+                        && one.moment.object == two.moment.object)
+            }
             false => one.moment.object == two.moment.object,
         }
 }
@@ -77,7 +81,13 @@ pub(super) fn partition(failures: Vec<Failure>) -> Vec<Vec<Failure>> {
 }
 
 /// Returns one finding for each cause.
-pub(super) fn group(failures: Vec<Failure>) -> Vec<Failure> {
+pub(super) fn group(mut failures: Vec<Failure>) -> Vec<Failure> {
+    // The baseline includes the upgrade, so a write that the upgrade makes invalid fails there too.
+    let is_upgrade =
+        |it: &&Failure| it.0.schedule.change().is_some_and(|it| it.fault == Fault::Upgrade);
+    if let Some(damage) = failures.iter().find(is_upgrade).map(|it| it.0.violation.damage()) {
+        failures.retain(|it| !it.0.schedule.0.is_empty() || it.0.violation.damage != damage);
+    }
     let join = |mut first: Failure, other: Failure| {
         let schedules = Vec::from_iter(
             other.schedules().filter(|it| first.schedules().all(|own| own != *it)).cloned(),
@@ -119,6 +129,28 @@ mod tests {
         ] {
             let all = [("kill@PUT pods/d/a", ["a", "message", "timed out"]), other];
             assert_eq!(group(all.map(failure).into()).len(), count, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn repair_and_revert_of_one_field_are_one_finding() {
+        for (other, count) in [
+            ("revert-field@Db/a .spec.image", 1),
+            ("revert-field@Db/a .spec.size", 2),
+            ("change-field@Db/a .spec.image", 2),
+        ] {
+            let all =
+                [("repair-field@Db/a .spec.image", ["a", "gone", ""]), (other, ["b", "image", ""])];
+            assert_eq!(group(all.map(failure).into()).len(), count, "{other}");
+        }
+    }
+
+    #[test]
+    fn upgrade_finding_covers_the_same_damage_in_the_baseline() {
+        for (name, count) in [("a", 1), ("b", 2)] {
+            let all = [("", [name, "422", ""]), ("upgrade@from old-version", ["a", "422", ""])];
+            let found = group(all.map(failure).into());
+            assert_eq!((found.len(), found[count - 1].faults()), (count, vec!["upgrade"]));
         }
     }
 

@@ -85,8 +85,12 @@ impl Findings {
                 .iter()
                 .flat_map(|it| service_gaps::describe(&it.availability, is_verbose));
             text.extend(gaps.map(|it| it + "\n"));
-            let option = option("keep-going");
-            let _ = writeln!(text, "the test stopped at this finding; use {option} to find more");
+            // No option continues after an error.
+            if new.iter().all(|it| it.check() != super::HOST) {
+                let option = option("keep-going");
+                let _ =
+                    writeln!(text, "the test stopped at this finding; use {option} to find more");
+            }
         } else if let Some(coverage) = &self.coverage {
             text += &coverage.describe(self.took, is_verbose);
             if !is_verbose && coverage.has_lists() {
@@ -139,6 +143,9 @@ impl Failure {
         differences.sort_by_key(|it| !leads.contains(&Some(it)));
         match self.schedule() {
             schedule if schedule.is_empty() => self.title().to_owned(),
+            schedule if self.check() == super::HOST => {
+                format!("{}, after {schedule}", self.title())
+            }
             schedule => format!("{}, after {schedule}", summarize(differences.iter())),
         }
     }

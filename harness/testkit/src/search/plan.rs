@@ -100,6 +100,11 @@ impl<'a, C: Subject> Plan<'a, C> {
             all = order::alternate_with_late_watches(all);
         }
         let (changes, change_coverage) = case.changes(&expected).map_err(Failure::of_host)?;
+        if settings.has_chosen_faults && all.is_empty() && !changes.is_empty() {
+            warnings.push(
+                "none of the selected faults is injected: this test only runs changes".to_owned(),
+            );
+        }
         let mut schedules: Vec<_> =
             changes.iter().chain(&all).take(budget).map(|it| Schedule(vec![it.clone()])).collect();
         let rest = budget - schedules.len();
@@ -341,7 +346,8 @@ impl<'a, C: Subject> Plan<'a, C> {
             return None;
         }
         let mut failure = Failure::without_faults(&self.good, number);
-        failure.0.violation = no_effect(&format!("no {noun} had an effect in {runs} runs"));
+        failure.0.violation =
+            no_effect(&format!("no {noun} had an effect in {}", crate::text::counted(runs, "run")));
         failure
             .0
             .violation

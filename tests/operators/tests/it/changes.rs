@@ -139,7 +139,8 @@ fn value_that_outlives_its_field_is_found_replayed_and_accepted() {
     assert_eq!(replayed.details(), failure.details());
     assert_eq!(test(Habit::Merges).accept().findings().accepted.len(), 1);
     assert_eq!(passed(test(Habit::Merges).findings()).fields[".spec.title"], FieldResult::Failed);
-    assert_eq!(test(Habit::Correct).findings().gone.len(), 1);
+    let gone = test(Habit::Correct).findings().gone;
+    assert!(gone.len() == 1 && gone[0].ends_with(&failure.schedule()), "{gone:?}");
 }
 
 #[test]
@@ -183,4 +184,20 @@ fn fault_during_the_upgrade_finds_a_migration_without_a_retry() {
     let test = sites(Habit::MigratesOnce).upgrade_from(version(Habit::Legacy));
     let failure = test.faults(["server-error"]).schedules(10).run().unwrap_err();
     assert_eq!(failure.schedule(), "server-error@DELETE configmaps/default/legacy");
+}
+
+#[test]
+fn unused_faults_and_rejected_values_get_a_warning() {
+    let test = titles(Habit::Correct).field_values(".spec.title", [3]).faults(["kill"]);
+    let text = format!("{:#}", test.schedules(1).findings());
+    for part in ["a value supplied for .spec.title was not tested", "this test only runs changes"] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn exit_before_an_upgrade_names_the_old_version() {
+    let test = sites(Habit::Correct).upgrade_from(anatomy::operator(|_| async {}));
+    let failure = test.run().unwrap_err();
+    assert!(failure.details().concat().contains("in the old version"), "{failure}");
 }

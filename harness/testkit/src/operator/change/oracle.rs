@@ -10,9 +10,10 @@ use super::input::Sample;
 use crate::operator::compare::end_state::{Difference, EndState, Kind};
 use crate::operator::compare::failover::{self, Loss};
 use crate::operator::compare::history::{self, Traces};
-use crate::operator::compare::tolerance::Tolerance;
+use crate::operator::compare::tolerance::{Mask, Tolerance};
 use crate::operator::setup::installer;
 use crate::operator::state::conditions::is_unhealthy;
+use crate::operator::state::fields::dotted;
 use crate::operator::state::pattern::Pattern;
 
 /// The status fields that say whether the operator has finished.
@@ -80,6 +81,26 @@ impl Oracle {
         history::differences(before, &self.fresh, &self.tolerance_for(before))
     }
 
+    /// Returns the generated Secret values that a change has replaced. A fresh installation cannot reveal that,
+    /// because its random values differ anyway.
+    pub fn regenerated(&self, before: &EndState, after: &EndState) -> Vec<String> {
+        let (tolerance, mut found) = (self.tolerance_for(after), Vec::new());
+        for (key, new) in after.written().filter(|it| it.0.starts_with("secrets/")) {
+            let Some(old) = before.objects.stored.get(key) else { continue };
+            for (name, value) in old.value()["data"].as_object().into_iter().flatten() {
+                let place = format!("/data/{name}");
+                if tolerance.mask(key, &place) == Some(Mask::Random)
+                    && new.value()["data"][name] != *value
+                    && !tolerance.ignores_object(key)
+                    && !tolerance.ignores_place(key, &place)
+                {
+                    found.push(format!("{key}:{}", dotted(&place)));
+                }
+            }
+        }
+        found
+    }
+
     /// Returns what is wrong `after` the change.
     pub fn differences(&self, before: &EndState, after: &EndState) -> Vec<Difference> {
         let tolerance = self.tolerance_for(after);
@@ -136,4 +157,18 @@ fn note_is_history_unless_it_follows_the_input_or_reports_harm() {
             Vec::from_iter(wrong)
         );
     }
+}
+
+#[test]
+fn only_a_replaced_random_value_counts_as_regenerated() {
+    use crate::operator::compare::end_state::tests::state;
+    let [before, after] = ["YQ==", "Yg=="].map(|it| {
+        let secret = serde_json::json!({ "data": { "password": it, "id": "YQ==", "url": it } });
+        state([("secrets/d/db".to_owned(), secret)])
+    });
+    let mut tolerance = Tolerance::default();
+    tolerance.add("secrets/d/db", "/data/password", Mask::Random);
+    tolerance.add("secrets/d/db", "/data/id", Mask::Random);
+    let oracle = Oracle::new(after.clone(), tolerance, &[]);
+    assert_eq!(oracle.regenerated(&before, &after), ["secrets/d/db:.data.password"]);
 }

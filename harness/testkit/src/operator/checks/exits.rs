@@ -37,6 +37,15 @@ impl Check for Exits {
         if run.purpose != Purpose::First || violation.check != NAME {
             return;
         }
+        if let Some(exit) = run.result.exits.first().filter(|_| run.case.old.is_some()) {
+            let is_new = run.history.iter().any(|it| it.is_upgrade() && it.at <= exit.at);
+            let when = if is_new {
+                "after the upgrade started"
+            } else {
+                "in the old version, before the upgrade"
+            };
+            violation.details.push(format!("this happened {when}"));
+        }
         let causes = simulated_preparations(&run.evidence.last, &run.evidence.programs);
         if !causes.is_empty() {
             violation.details.extend(causes);

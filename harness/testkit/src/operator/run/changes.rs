@@ -18,6 +18,7 @@ use crate::search::{
     ChangeCoverage, Damage, Fault, FieldResult, HOST, Injection, Moment, RunResult, Schedule,
     Settings, Violation,
 };
+use crate::text::matches;
 
 const SPEC_CHANGE: &str = "spec-change";
 pub(super) const UPGRADE: &str = "upgrade";
@@ -117,6 +118,15 @@ fn is_leftover_metadata(difference: &Difference) -> bool {
     expected.is_empty() && maps.iter().any(|it| place.starts_with(it))
 }
 
+/// This is not a finding, because operators also rotate keys and certificates on purpose.
+fn warn_of_regenerated(oracle: &Oracle, trial: &mut Trial, change: &str) {
+    let values = oracle.regenerated(&trial.before, &trial.after.state);
+    trial
+        .run
+        .warnings
+        .extend(values.iter().map(|it| format!("{change} regenerates the random value {it}")));
+}
+
 fn run_upgrade(trials: &Trials<'_>, old: &Operator) -> RunResult {
     let mut run = match judge_upgrade(trials, old) {
         Ok(run) => run,
@@ -139,7 +149,8 @@ fn judge_upgrade(trials: &Trials<'_>, old: &Operator) -> Result<RunResult, Stop>
     let (workload, changes) =
         steps.split_at(steps.iter().take_while(|it| !matches!(it, Step::Upgrade)).count());
     let goal = Goal::Fresh(Arc::new(oracle.clone()));
-    let trial = trials.play(workload.to_vec(), changes.to_vec(), goal, None)?;
+    let mut trial = trials.play(workload.to_vec(), changes.to_vec(), goal, None)?;
+    warn_of_regenerated(&oracle, &mut trial, "the upgrade");
     let mut earlier = trial.run.history.iter().take_while(|it| !it.is_upgrade());
     if !earlier.any(|it| it.is_accepted_write() && !it.is_report()) {
         let why = "the old version wrote nothing, so there is nothing to upgrade; apply a sample before the upgrade";
@@ -173,6 +184,12 @@ fn run_mutation(trials: &Trials<'_>, mutation: &Mutation) -> RunResult {
         violation.title.insert_str(0, &format!("after {verb} {field}, "));
         violation.details.insert(0, format!("{field}: {}", mutation.describe_values()));
     }
+    let mut supplied = trials.case.fields.values.iter().filter(|it| !it.1.is_empty());
+    if !name.fault.is_repair() && supplied.any(|it| matches(&it.0, &name.moment.object)) {
+        run.warnings.extend(
+            why.iter().map(|why| format!("a value supplied for {field} was not tested: {why}")),
+        );
+    }
     run.changes.refused = usize::from(result == FieldResult::Refused);
     run.changes.add_field(field, result, why.map(|why| format!("{}: {why}", name.fault.name())));
     run
@@ -195,7 +212,8 @@ fn judge_mutation(trials: &Trials<'_>, mutation: &Mutation) -> Result<Judged, St
     let mut oracle = trials.oracle(&last, fresh.state);
     oracle.tolerance.given.add("", &versions[0]);
     let updates = versions.windows(2).map(|it| trials.update(sample, &it[0], &it[1]));
-    let trial = trials.change(&first, updates.collect(), &oracle)?;
+    let mut trial = trials.change(&first, updates.collect(), &oracle)?;
+    warn_of_regenerated(&oracle, &mut trial, &format!("changing {}", mutation.field));
     if let Some(why) = find_refusal(trials, mutation, &oracle, &trial) {
         return Ok((
             FieldResult::Refused,
