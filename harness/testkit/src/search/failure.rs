@@ -283,7 +283,7 @@ impl Failure {
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {
-                let _ = writeln!(text, "or tolerate it after any fault with\n  {line}");
+                let _ = writeln!(text, "or tolerate it in every run with\n  {line}");
             }
         } else if !words.is_empty() {
             let _ =

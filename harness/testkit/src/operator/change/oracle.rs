@@ -18,6 +18,8 @@ use crate::operator::state::pattern::Pattern;
 
 /// The status fields that say whether the operator has finished.
 const PROGRESS: [&str; 4] = ["phase", "state", "status", "observedGeneration"];
+/// Words in the names of annotations and labels that restart pods when a file changes.
+const CHECKSUMS: [&str; 4] = ["checksum", "hash", "digest", "sha256"];
 
 /// A fresh installation, and what may differ from it.
 #[derive(Clone)]
@@ -120,7 +122,53 @@ impl Oracle {
             let of_input = BTreeSet::from_iter(self.work(before).iter().map(Difference::site));
             differences.retain(|it| !is_note(it) || of_input.contains(&it.site()));
         }
-        differences
+        if differences.is_empty() {
+            self.stale_checksums(before, after, &tolerance)
+        } else {
+            differences
+        }
+    }
+
+    /// Finds the pod template checksums that a change should have updated. A checksum is masked if its file has a
+    /// random part. But the fresh installation has the same seed, so equal files must give equal checksums.
+    fn stale_checksums(
+        &self,
+        before: &EndState,
+        after: &EndState,
+        tolerance: &Tolerance,
+    ) -> Vec<Difference> {
+        let has_same_files = |other: &EndState| {
+            let mut files = after
+                .written()
+                .filter(|it| it.0.starts_with("configmaps/") || it.0.starts_with("secrets/"));
+            files.all(|(key, it)| {
+                other.objects.get(key).is_some_and(|other| other["data"] == it.value()["data"])
+            })
+        };
+        let mut stale = Vec::new();
+        if has_same_files(before) || !has_same_files(&self.fresh) {
+            return stale;
+        }
+        for (key, masks) in tolerance.masks.iter().filter(|it| !tolerance.ignores_object(it.0)) {
+            for (place, mask) in masks {
+                if *mask == Mask::Random
+                    && place.starts_with("/spec/template/metadata/")
+                    && CHECKSUMS.iter().any(|it| place.to_lowercase().contains(*it))
+                    && !tolerance.ignores_place(key, place)
+                    && let [Some(old), Some(new), Some(fresh)] =
+                        [before, after, &self.fresh].map(|it| it.objects.get(key)?.pointer(place))
+                    && old == new
+                    && new != fresh
+                {
+                    let (actual, expected) = (vec![new.clone()], vec![fresh.clone()]);
+                    stale.push(Difference::new(
+                        key,
+                        Kind::Field { place: place.clone(), actual, expected },
+                    ));
+                }
+            }
+        }
+        stale
     }
 }
 
@@ -171,4 +219,33 @@ fn only_a_replaced_random_value_counts_as_regenerated() {
     tolerance.add("secrets/d/db", "/data/id", Mask::Random);
     let oracle = Oracle::new(after.clone(), tolerance, &[]);
     assert_eq!(oracle.regenerated(&before, &after), ["secrets/d/db:.data.password"]);
+}
+
+#[test]
+fn random_checksum_must_follow_its_file() {
+    use serde_json::json;
+
+    use crate::operator::compare::end_state::tests::state;
+    let of = |file: &str, checksum: &str| {
+        let template = json!({ "metadata": { "annotations": { "checksum/config": checksum } } });
+        state([
+            ("configmaps/d/db".to_owned(), json!({ "data": { "file": file } })),
+            ("statefulsets/d/db".to_owned(), json!({ "spec": { "template": template } })),
+        ])
+    };
+    let mut tolerance = Tolerance::default();
+    tolerance.add(
+        "statefulsets/d/db",
+        "/spec/template/metadata/annotations/checksum~1config",
+        Mask::Random,
+    );
+    tolerance.add("configmaps/d/db", "/data/file", Mask::Random);
+    let oracle = Oracle::new(of("new", "b"), tolerance, &[]);
+    for (file, checksum, count) in [("new", "a", 1), ("new", "b", 0), ("other", "a", 0)] {
+        assert_eq!(
+            oracle.differences(&of("old", "a"), &of(file, checksum)).len(),
+            count,
+            "{file} {checksum}"
+        );
+    }
 }

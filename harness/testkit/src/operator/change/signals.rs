@@ -15,6 +15,33 @@ const MESSAGE_MAX: usize = 200;
 /// The ends of the condition types with which operators accept a spec, and with which they reject one.
 const ACCEPTING: [&str; 5] = ["Valid", "Validated", "Accepted", "Applied", "Supported"];
 const REJECTING: [&str; 5] = ["Invalid", "Rejected", "Refused", "Unsupported", "Blocked"];
+/// Phrases that make a complaint a refusal, and phrases that show an internal error in spite of them.
+const REFUSING: [&str; 22] = [
+    "valid",
+    "accept",
+    "applied",
+    "support",
+    "reject",
+    "refus",
+    "block",
+    "allow",
+    "permit",
+    "forbid",
+    "denied",
+    "immutable",
+    "cannot",
+    "can not",
+    "can't",
+    "possible",
+    "must",
+    "require",
+    "ignor",
+    "shrink",
+    "downgrad",
+    "spec.",
+];
+const INTERNAL: [&str; 5] =
+    ["panic", "runtime error", "nil pointer", "already exists", "cannot be fulfilled"];
 
 /// Returns the workloads and pods that do not run.
 pub(crate) fn unready(state: &EndState) -> Vec<String> {
@@ -88,6 +115,51 @@ pub(crate) fn immutability(
 pub(crate) fn new_complaint(sample: &Sample, state: &EndState, usual: &EndState) -> Option<String> {
     let usual = complaints(sample, usual);
     complaints(sample, state).into_iter().find(|(key, _)| !usual.contains_key(key)).map(|it| it.1)
+}
+
+/// Returns a complaint that refuses a change. A hang or an internal error also sets `Ready=False`, so the complaint
+/// must be worded as a refusal, unless the operator objects to the value in a `fresh` installation too.
+pub(crate) fn refusal(
+    sample: &Sample,
+    after: &EndState,
+    before: &EndState,
+    fresh: &EndState,
+) -> Option<String> {
+    let is_unusable = new_complaint(sample, fresh, before).is_some();
+    let known = complaints(sample, before);
+    let found = complaints(sample, after).into_iter().find(|(key, _)| {
+        let message = key.to_lowercase();
+        let has = |phrases: &[&str]| phrases.iter().any(|it| message.contains(*it));
+        !known.contains_key(key) && (is_unusable || has(&REFUSING)) && !has(&INTERNAL)
+    });
+    found.map(|it| it.1)
+}
+
+#[test]
+fn hang_or_internal_error_is_not_a_refusal() {
+    use crate::operator::compare::end_state::tests::state;
+    let (key, object) = ("example.com/as/d/a".to_owned(), Value::Null);
+    let sample =
+        Sample { object, key, name: String::new(), path: String::new(), schema: Value::Null };
+    let with = |status: &str, message: &str| {
+        let ready = serde_json::json!({ "type": "Ready", "status": status, "message": message });
+        state([(sample.key.clone(), serde_json::json!({ "status": { "conditions": [ready] } }))])
+    };
+    let healthy = with("True", "");
+    // The verdicts if a fresh installation is healthy, and if it has the same complaint.
+    for (message, expected) in [
+        ("volumes cannot get smaller", [true, true]),
+        ("scaling down is not supported", [true, true]),
+        ("no such bucket", [false, true]),
+        ("upgrade in progress", [false, true]),
+        ("runtime error: invalid memory address", [false, false]),
+        ("cannot create the ConfigMap: it already exists", [false, false]),
+    ] {
+        let after = with("False", message);
+        let found =
+            [&healthy, &after].map(|fresh| refusal(&sample, &after, &healthy, fresh).is_some());
+        assert_eq!(found, expected, "{message}");
+    }
 }
 
 #[test]

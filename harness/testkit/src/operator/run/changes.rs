@@ -179,6 +179,7 @@ fn run_mutation(trials: &Trials<'_>, mutation: &Mutation) -> RunResult {
             Fault::SetField => "setting",
             Fault::RemoveField => "removing",
             Fault::ChangeField => "changing",
+            Fault::RevertField => "breaking and reverting",
             _ => "repairing",
         };
         violation.title.insert_str(0, &format!("after {verb} {field}, "));
@@ -277,7 +278,7 @@ fn find_refusal(
         state.objects.get(&sample.key)?.pointer(&mutation.pointer).cloned()
     };
     let is_restored = stored(after) == stored(before) && stored(after) != stored(&oracle.fresh);
-    let why = signals::new_complaint(sample, after, before)
+    let why = signals::refusal(sample, after, before, &oracle.fresh)
         .or_else(|| is_restored.then(|| "it restores the previous value".to_owned()))?;
     after
         .differences(before, &oracle.tolerance)
