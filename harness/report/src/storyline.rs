@@ -131,16 +131,22 @@ pub(crate) fn rows(
 }
 
 /// Sorts the unindented rows by time, each with the rows that follow from it. No row moves
-/// above one of its causes.
+/// above one of its causes, and no untested step above a linked one.
 fn in_time_order(rows: Vec<Row>) -> Vec<Row> {
     let start = |tree: &[Row]| match tree[0].line.kind {
         LineKind::Violation => f64::MIN,
         _ => tree.iter().find_map(|it| it.line.at).unwrap_or(f64::MAX),
     };
     let mut keys: Vec<f64> = Vec::new();
+    let mut linked = f64::MIN;
     for tree in rows.chunk_by(|_, next| next.line.depth > 0) {
         let causes = tree.iter().flat_map(|it| &it.line.causes);
-        let key = causes.filter_map(|n| keys.get(*n).copied()).fold(start(tree), f64::max);
+        let mut key = causes.filter_map(|n| keys.get(*n).copied()).fold(start(tree), f64::max);
+        match tree[0].line.kind {
+            LineKind::Step => linked = linked.max(key),
+            LineKind::InForce => key = key.max(linked),
+            _ => {}
+        }
         keys.resize(keys.len() + tree.len(), key);
     }
     let mut sorted = Vec::from_iter(keys.into_iter().zip(rows));

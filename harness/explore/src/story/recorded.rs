@@ -94,7 +94,10 @@ impl List {
     ) {
         let Some(link) = chain.links.get(n).filter(|_| seen.insert(n)) else { return };
         let causes = || chain.arrows.iter().filter(|it| it.1 == n).map(|it| it.0);
-        for cause in causes() {
+        // A cause that also leads to another cause is listed with that one, in order of time.
+        let mut order = Vec::from_iter(causes());
+        order.sort_by_key(|one| causes().any(|other| chain.arrows.contains(&(*one, other))));
+        for cause in order {
             self.add_with_causes(part, chain, cause, seen);
         }
         let causes = causes().filter_map(|it| self.position(chain.links.get(it)?)).collect();
@@ -246,6 +249,16 @@ mod tests {
         let all = lines(&scenario(), &run());
         assert_eq!(Vec::from_iter(all.iter().map(|it| it.depth)), [0, 1, 0, 1, 0, 0]);
         assert_eq!((&all[3].causes[..], all[4].kind), (&[1, 2][..], LineKind::End));
+    }
+
+    #[test]
+    fn two_causes_of_one_state_are_listed_in_order_of_time() {
+        let mut run = run();
+        let account = run.outages[0].account.as_mut().expect("an account");
+        account.chains[0].arrows = vec![(0, 2), (1, 2), (1, 3), (2, 3)];
+        let all = lines(&scenario(), &run);
+        let told = Vec::from_iter(all[1..4].iter().map(|it| (&*it.text, it.depth)));
+        assert_eq!(told, [("a", 0), ("b", 1), ("c", 2)]);
     }
 
     #[test]

@@ -49,6 +49,11 @@ pub(super) fn link(scenario: &Scenario, run: &RunSummary, link: &Link) -> String
     let mut text = step(scenario, run, entry);
     if entry.kind == "step.slow-link" {
         text.insert_str(0, "there is ");
+    } else if entry.kind == "step.heal"
+        && !entry.step.is_some_and(|n| is_rule(scenario, &run.steps[n]))
+    {
+        // The logged text mentions power even if no machine lost it.
+        text = format!("{} ends all faults", entry.actor);
     }
     text += &fault_duration(scenario, &run.steps, entry);
     text + &link.entry.and_then(|n| repetitions(scenario, run, n)).unwrap_or_default()

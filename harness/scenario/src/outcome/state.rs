@@ -115,6 +115,7 @@ state_kinds! {
     Unschedulable       "pod.pending"          Harm     "new {} pods do not fit on any node";
     Preempted           "pod.preempted"        Harm     "{} pods are preempted";
     PullFailing         "pod.pull-failed"      Harm     "{} pods cannot pull their image";
+    PullBackOff         "pull-back-off"        Harm     "{} pods stay in ImagePullBackOff after the fault ends";
     MountFailing        "pod.mount-failed"     Harm     "new {} pods cannot mount their volumes";
     CannotStart         "waiting"              Harm     "{} containers cannot start";
     Starting            "starting"             Harm     "new {} pods are not ready yet";
@@ -265,6 +266,8 @@ impl State {
             StateKind::ProxyWithoutRoutes => "the {} proxies no longer lack routes",
             StateKind::Overloaded => "{} is no longer overloaded",
             StateKind::ApiserverOverloaded => "the apiserver on {} is no longer overloaded",
+            StateKind::RoutesFrozen => "{} stops using stale routes",
+            StateKind::RoutesDropped | StateKind::RoutesMissing => "{} no longer lacks routes",
             StateKind::NoQuorum => "{} has a quorum again",
             StateKind::NoApiserver => "an {} is running again",
             StateKind::NoWrites => "{} writes reach etcd again",

@@ -92,7 +92,7 @@ fn later_cause_stays_above_its_effect() {
         line(LineKind::InForce, 5, 0, "a delay", &[]),
     ];
     let page = top(&outcome(&[(0, 60)], 20..30), &lines);
-    let order = ["a delay", "a deletion", "a quota", "no pod"];
+    let order = ["a deletion", "a quota", "no pod", "a delay"];
     assert!(order.map(|it| page.find(it).expect(it)).is_sorted(), "{page}");
 }
 

@@ -19,8 +19,15 @@ const CHAINS_MAX: usize = 3;
 /// The share of failed requests from which a chain is kept, and a fact within its chain.
 const SHARE_MIN: f64 = 0.1;
 
+/// The kinds of a service that has nowhere to send requests.
+const UNSERVED: [Kind; 3] = [Kind::NoReadyPod, Kind::NoEndpoints, Kind::NoService];
+/// The kinds of a pod or node that has lost its route stream.
+const ROUTES: [Kind; 3] = [Kind::RoutesFrozen, Kind::RoutesDropped, Kind::RoutesMissing];
+
 /// A failed request with all facts behind it.
 type Trail = (Id, BTreeSet<Id>);
+/// What the facts of one link share: a kind, a step, a subject, and a service without endpoints.
+type Key<'k> = (Kind, Option<usize>, &'k str, Option<&'k str>);
 
 pub fn accounts(records: Records, facts: &Facts, states: &[State]) -> Vec<Account> {
     let mut outages = records.outcome.outages();
@@ -29,6 +36,14 @@ pub fn accounts(records: Records, facts: &Facts, states: &[State]) -> Vec<Accoun
         outages.extend(records.outcome.degradation(records.scenario));
     }
     outages.iter().map(|outage| Graph { records, facts, states }.account(outage)).collect()
+}
+
+/// Returns the chain that all failed requests share.
+#[cfg(test)]
+pub fn whole_chain(records: Records, facts: &Facts) -> Chain {
+    let trails =
+        Vec::from_iter(facts.requests.iter().map(|id| (*id, facts.ancestry(*id, facts[*id].end))));
+    Graph { records, facts, states: &[] }.chain(&Vec::from_iter(&trails), 1.0)
 }
 
 struct Graph<'g> {
@@ -77,15 +92,25 @@ impl Graph<'_> {
     }
 
     fn chain(&self, trails: &[&Trail], share: f64) -> Chain {
+        let mut unserved: BTreeMap<&str, usize> = BTreeMap::new();
+        for service in trails.iter().filter_map(|it| self.unserved(&self.facts[it.0])) {
+            *unserved.entry(service).or_default() += 1;
+        }
         // One link stands for a step, or for a kind of state of one service or of any machine.
         let key = |id: Id| {
             let fact = &self.facts[id];
             let is_shared =
                 fact.subject == fact.machine || fact.kind.class() == StateClass::Symptom;
-            (fact.kind, fact.step, if is_shared { "" } else { &*fact.subject })
+            // Requests that failed elsewhere must not appear under a service without endpoints.
+            let service = self.unserved(fact).filter(|name| {
+                unserved
+                    .get(name)
+                    .is_some_and(|count| *count as f64 >= SHARE_MIN * trails.len() as f64)
+            });
+            (fact.kind, fact.step, if is_shared { "" } else { &*fact.subject }, service)
         };
         let mut nodes: BTreeMap<_, (BTreeSet<Id>, BTreeSet<Id>)> = BTreeMap::new();
-        let mut arrows = BTreeSet::new();
+        let mut arrows: BTreeSet<(Key, Key)> = BTreeSet::new();
         for (request, all) in trails {
             for id in all.iter().copied().filter(|id| !is_implied(&self.facts[*id])) {
                 let (members, requests) = nodes.entry(key(id)).or_default();
@@ -101,7 +126,13 @@ impl Graph<'_> {
                 }
             }
         }
-        nodes.retain(|_, it| it.1.len() as f64 >= SHARE_MIN * trails.len() as f64);
+        // Most repairs end with pods that start normally. That is a cause only if it takes long.
+        let is_plain_start =
+            |key: &Key| key.0 == Kind::Starting && arrows.iter().all(|it| it.1 != *key);
+        nodes.retain(|key, it| {
+            let share = if is_plain_start(key) { 0.5 } else { SHARE_MIN };
+            it.1.len() as f64 >= share * trails.len() as f64
+        });
         let mut links = Vec::from_iter(nodes.iter().map(|(key, it)| (*key, self.link(&it.0))));
         // What prolongs a state can begin after it. The effect is then told at that later time.
         for n in 0..links.len() {
@@ -113,15 +144,25 @@ impl Graph<'_> {
                 && effects.all(|it| it.1.at >= at || it.0.0.class() == StateClass::Symptom)
             {
                 links[n].1.at = at;
-                if at - since >= 1.0
-                    && since >= self.records.start()
-                    && key.0.class() != StateClass::Symptom
-                {
-                    links[n].1.text +=
-                        &format!(" since {}", self.records.scenario.calendar.time(since));
+                // A request can begin some seconds before the state that fails it.
+                let notable = if key.0.class() == StateClass::Symptom { WIDTH as f64 } else { 1.0 };
+                if at - since >= notable && since >= self.records.start() {
+                    let (text, time) =
+                        (&mut links[n].1.text, self.records.scenario.calendar.time(since));
+                    *text = match text.strip_suffix(')') {
+                        Some(open) => format!("{open}; since {time})"),
+                        None => format!("{text} (since {time})"),
+                    };
                 }
             }
         }
+        // Pods that start normally, later than the state that they end, are its recovery.
+        let times = BTreeMap::from_iter(links.iter().map(|it| (it.0, it.1.at)));
+        links.retain(|(key, link)| {
+            let mut effects =
+                arrows.iter().filter(|it| it.0 == *key).filter_map(|it| times.get(&it.1));
+            !is_plain_start(key) || effects.any(|at| *at >= link.at)
+        });
         let is_effect =
             |kind: Kind| (kind.class() == StateClass::Symptom, kind == Kind::NoReadyPod);
         links.sort_by(|a, b| {
@@ -138,6 +179,30 @@ impl Graph<'_> {
         }
     }
 
+    /// Returns the service whose lack of endpoints failed a request.
+    fn unserved(&self, request: &Fact) -> Option<&str> {
+        let mut causes = request.causes.iter().map(|id| &self.facts[*id]);
+        let cause = causes.find(|it| UNSERVED.contains(&it.kind))?;
+        (request.kind.class() == StateClass::Symptom).then_some(&*cause.subject)
+    }
+
+    /// Returns whether a fact has a direct cause of one of these kinds.
+    fn follows(&self, fact: &Fact, kinds: &[Kind]) -> bool {
+        fact.causes.iter().any(|id| kinds.contains(&self.facts[*id].kind))
+    }
+
+    /// Returns `1 of 2 pods` if only some pods of a service share a pod's state.
+    fn extent(&self, fact: &Fact) -> Option<String> {
+        let objects = self.records.objects;
+        let pods = objects.by_service.get(&fact.subject)?.iter();
+        let all = pods
+            .filter(|n| objects.pods[**n].at(fact.start).is_some_and(|it| !it.is_deleted))
+            .count();
+        let same = self.facts.of(&[fact.kind], &fact.subject, (fact.start, fact.end));
+        let affected = BTreeSet::from_iter(same.iter().filter_map(|id| self.facts[*id].pod)).len();
+        (1..all).contains(&affected).then(|| format!("{affected} of {all} pods"))
+    }
+
     /// Returns the link for one or more facts of the same kind.
     fn link(&self, members: &BTreeSet<Id>) -> Link {
         let mut all = Vec::from_iter(members.iter().map(|id| &self.facts[*id]));
@@ -151,11 +216,21 @@ impl Graph<'_> {
             return Link { at, kind, entry, step: Some(n), ..Link::default() };
         }
         let (mut state, at) = (fact.to_state(), fact.start);
-        // The causes of a failed request say more than its detail.
+        // The causes of a failed request say more than its detail, unless they only name a fault.
+        let is_explained = |it: &Fact| {
+            let is_cut_off = it.kind == Kind::RequestsUnrouted
+                && self.follows(it, &[Kind::PoweredOff, Kind::InForce]);
+            !it.causes.is_empty() && !is_cut_off
+        };
         if fact.kind.class() == StateClass::Symptom
-            && all.iter().any(|it| !it.causes.is_empty() || it.detail != fact.detail)
+            && all.iter().any(|it| is_explained(it) || it.detail != fact.detail)
         {
             state.detail.clear();
+        }
+        if ROUTES.contains(&fact.kind)
+            && let Some(extent) = self.extent(fact)
+        {
+            state.detail = format!("{extent}; {}", state.detail);
         }
         let others = distinct(all.iter().map(|it| &*it.subject));
         let entry = outcome.timeline.iter().position(|it| {
@@ -174,7 +249,7 @@ impl Graph<'_> {
     fn ends(&self, outage: &OutagePeriod, trails: &[&Trail]) -> Vec<Link> {
         let patience = self.records.scenario.workload.patience.as_secs_f64();
         let last = (outage.end - WIDTH) as f64..(outage.end + WIDTH) as f64 + patience;
-        let mut links = Vec::new();
+        let mut links: Vec<Link> = Vec::new();
         for fact in BTreeSet::from_iter(trails.iter().flat_map(|it| &it.1))
             .into_iter()
             .map(|id| &self.facts[*id])
@@ -200,6 +275,19 @@ impl Graph<'_> {
             links.extend(link.filter(|new| !links.iter().any(|it| new.is_like(it))));
         }
         links.sort_by(|one, other| one.at.total_cmp(&other.at));
+        // Nodes recover one by one, so the last one stands for all.
+        for kind in ROUTES.into_iter().chain([Kind::NodeLost]) {
+            let is_own = |it: &Link| it.state.is_some_and(|n| self.states[n].kind == kind);
+            let own = Vec::from_iter((0..links.len()).filter(|n| is_own(&links[*n])));
+            if let [earlier @ .., latest] = &own[..]
+                && earlier.len() > 1
+            {
+                links[*latest].text += &format!(" (also {} others)", earlier.len());
+                for n in earlier.iter().rev() {
+                    links.remove(*n);
+                }
+            }
+        }
         links
     }
 

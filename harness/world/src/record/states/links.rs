@@ -45,11 +45,32 @@ impl Run<'_> {
             let mut causes = self.causes(id, fact);
             if let Some(n) = fact.pod {
                 causes.extend(self.pod_causes(fact, n, &self.records.objects.pods[n]));
+                causes.extend(self.replacement(fact, &self.records.objects.pods[n]));
             }
             if fact.kind == Kind::WebhookFailing {
                 self.facts.all[id].end = self.end_of_webhook_failure(fact);
             }
             self.facts.all[id].causes.extend(causes);
+        }
+        for id in self.facts.find(&[Kind::PullFailing], (f64::MIN, OPEN), |_| true) {
+            self.split_off_back_off(id);
+        }
+    }
+
+    /// Separates the time in which a registry fault is over and the kubelet has not pulled again.
+    fn split_off_back_off(&mut self, id: Id) {
+        let fact = &self.facts[id];
+        let faults = fact.causes.iter().map(|it| &self.facts[*it]).filter(|it| {
+            matches!(self.action(it), Some(Action::Fault(FaultAction::PullError(..))))
+        });
+        let over = faults.map(|it| it.end).reduce(f64::max).filter(|at| *at < fact.end);
+        let Some((over, n)) = over.zip(fact.pod) else { return };
+        let mut statuses = self.records.objects.pods[n].states.iter();
+        if !statuses.any(|it| (over..fact.end).contains(&it.at) && it.reason == "ErrImagePull") {
+            let rest =
+                Fact { kind: Kind::PullBackOff, start: over, causes: vec![id], ..fact.clone() };
+            self.facts.add(rest);
+            self.facts.all[id].end = over;
         }
     }
 
@@ -153,7 +174,9 @@ self.acts_on(step, node)
             Kind::CannotStart => self.named_writer(&["configmaps", "secrets"], fact),
             Kind::BackOff | Kind::Restarted => exit(),
             Kind::NotReady if !fact.detail.is_empty() => probe(profile().readiness_calls),
-            Kind::NotReady => lost().otherwise(exit),
+            Kind::NotReady => {
+                [lost().otherwise(exit), own(&[Kind::RoutesMissing], (at, fact.end))].concat()
+            }
             Kind::ProbeKills => probe(profile().liveness_calls),
             Kind::ApiLost => self.api_down((node, &self.kinds_of("", Some(n))), start),
             Kind::EndpointsRemoved => own(&PHASES, start),
@@ -193,6 +216,28 @@ self.acts_on(step, node)
         });
         written
             .otherwise(|| self.facts.find(&REMOVALS, (since, since), |it| it.pod == pod.replaces))
+    }
+
+    /// Returns why a waiting pod was created, if that also removed its service's last ready pod.
+    /// A step that only adds another waiting pod is not linked.
+    fn replacement(&self, fact: &Fact, pod: &Pod) -> Vec<Id> {
+        if !matches!(
+            fact.kind,
+            Kind::Unscheduled
+                | Kind::Unschedulable
+                | Kind::Starting
+                | Kind::PullFailing
+                | Kind::CannotStart
+        ) {
+            return Vec::new();
+        }
+        let at = |kinds: &[Kind], time: f64| self.facts.of(kinds, &pod.service, (time, time));
+        let Some(gap) = at(&[Kind::NoReadyPod], pod.created()).pop() else { return Vec::new() };
+        let removals = at(&REMOVALS, self.facts[gap].start);
+        let removes = |id: &Id| removals.iter().any(|it| self.facts[*it].causes.contains(id));
+        let mut origin = self.origin(pod);
+        origin.retain(|id| removes(id) || self.facts[*id].causes.iter().any(removes));
+        origin
     }
 
     /// Returns who last changed these fields of a pod's spec or of its containers.

@@ -283,6 +283,10 @@ impl Objects {
                 let error = error(condition(&object, "ReplicaFailure", "True"));
                 self.rejections.entry(key.clone()).or_default().push((at, error));
             }
+            // An Event can be stored after the pod that ends its rejection.
+            "daemonsets" | "statefulsets" if has_all_pods(&object) => {
+                self.rejections.entry(key.clone()).or_default().push((at, None));
+            }
             AUTOSCALERS if !object.is_null() => {
                 object = json!({
                     "target": object["spec"]["scaleTargetRef"],
@@ -376,6 +380,14 @@ impl Objects {
     pub fn at(&self, resource: &'static str, key: &str, time: f64) -> Option<&Revision> {
         self.history(resource, key).iter().rfind(|it| it.at <= time)
     }
+}
+
+/// Returns whether the status of a DaemonSet or StatefulSet counts every pod that it wants.
+fn has_all_pods(workload: &Value) -> bool {
+    let count = |path: &str| accessors::number(workload, path);
+    let wanted = count("/status/desiredNumberScheduled").or(count("/spec/replicas"));
+    wanted.is_some()
+        && wanted == count("/status/currentNumberScheduled").or(count("/status/replicas"))
 }
 
 fn service_of(pod: &Value, scenario: &Scenario) -> String {

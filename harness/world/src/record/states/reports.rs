@@ -75,6 +75,8 @@ impl Run<'_> {
                 let mut fact = self.lasting(kind, subject, (at, event), ends);
                 if kind == Kind::ClientHung {
                     self.add_race(&mut fact);
+                } else if let Some(source) = event.fields.get("source") {
+                    fact.detail = format!("source: {source}");
                 }
                 self.facts.add(fact);
             }

@@ -11,6 +11,7 @@ use super::Run;
 use super::facts::{Fact, Id, OPEN, Otherwise, Period, sole};
 use super::links::{PHASES, REMOVALS};
 use super::objects::MESH;
+use super::processes::if_all;
 use super::steps::Party;
 use crate::base::topology::EDGE_BALANCER;
 use crate::record::telemetry::{DATABASE, FailureKind, Fate, Miss, POD_START, SAMPLE_GAP};
@@ -30,17 +31,20 @@ struct Call<'c> {
 impl Run<'_> {
     pub(super) fn add_requests(&mut self) {
         for miss in self.records.misses {
+            let causes = self.request_causes(miss);
+            // A mesh proxy reports every failed connection alike, but a dead node refuses none.
+            let is_dead = causes.iter().any(|id| self.facts[*id].kind == Kind::PoweredOff);
             let kind = match miss.failure.reason {
                 _ if miss.failure.service == POD_START => Kind::StartTimedOut,
                 FailureReason::Late => Kind::RequestsLate,
                 FailureReason::TimedOut => Kind::RequestsTimedOut,
-                FailureReason::Refused => Kind::RequestsRefused,
+                FailureReason::Refused if !is_dead => Kind::RequestsRefused,
                 FailureReason::NoRoute => Kind::RequestsUnrouted,
                 FailureReason::NoName => Kind::RequestsUnresolved,
                 _ => Kind::RequestsFailed,
             };
             let fact = Fact::new(kind, &miss.failure.service, (miss.began, miss.ended));
-            let fact = fact.detail(&miss.failure.detail).after(self.request_causes(miss));
+            let fact = fact.detail(&miss.failure.detail).after(causes);
             let id = self.facts.add(fact);
             self.facts.requests.push(id);
         }
@@ -250,6 +254,7 @@ impl Run<'_> {
                 true => self.api_down((machine, &kinds), (pod.deleted(), pod.deleted())),
                 false => self.cut_off(machine, "kube-proxy", pod.deleted()),
             };
+            let lag = lag.otherwise(|| self.stale_source(service, pod.deleted()));
             let fact = fact(Kind::StaleRoutes, call.period).on(machine).after(removal).after(lag);
             return vec![self.facts.sample(fact, SAMPLE_GAP)];
         }
@@ -269,6 +274,21 @@ impl Run<'_> {
             let period = start.map(|it| (it.at, it.at + needs)).filter(|it| from < it.1);
             Vec::from_iter(period.map(|it| self.facts.sample(fact(Kind::NotServing, it), 0.0)))
         })
+    }
+
+    /// Returns why no pod of a caller's route source could use the API at a time.
+    fn stale_source(&self, caller: &str, at: f64) -> Vec<Id> {
+        let (platform, pods) = (&self.records.scenario.platform, &self.records.objects.pods);
+        let of_nodes = || platform.nodes.as_ref()?.routes_from.clone();
+        let source = platform.profile(caller).routes_from.or_else(of_nodes);
+        // A source with a source of its own does not read the API.
+        let source = source.filter(|it| platform.profile(it).routes_from.is_none());
+        let mut own = source.map(|it| self.pods_of(&it)).unwrap_or_default();
+        own.retain(|n| pods[*n].at(at).is_some_and(|it| it.is_endpoint()));
+        if_all(
+            own.into_iter()
+                .map(|n| self.api_down((pods[n].node(), &self.kinds_of("", Some(n))), (at, at))),
+        )
     }
 
     /// Returns why a pod does not run, or why packets of a caller do not reach it.

@@ -161,6 +161,16 @@ impl Case {
     }
 
     fn facts(&self) -> Facts {
+        self.read(|records| records.derive())
+    }
+
+    /// Returns the states in the chain of the failed requests.
+    fn chain(&self) -> Vec<String> {
+        let links = self.read(|records| accounts::whole_chain(records, &records.derive())).links;
+        links.into_iter().filter(|it| it.step.is_none()).map(|it| it.text).collect()
+    }
+
+    fn read<T>(&self, read: impl FnOnce(Records) -> T) -> T {
         let Case {
             scenario, outcome, objects, writes, notes, misses, real, triggers, commits, ..
         } = self;
@@ -168,7 +178,7 @@ impl Case {
         for (at, event) in &self.events {
             events.entry(&event.kind).or_default().push((*at, event));
         }
-        Records {
+        read(Records {
             scenario,
             outcome,
             objects,
@@ -179,8 +189,7 @@ impl Case {
             misses,
             triggers,
             commits,
-        }
-        .derive()
+        })
     }
 
     fn states(&self, kind: Kind) -> Vec<State> {
@@ -478,4 +487,157 @@ fn autoscaler_wrote_only_the_change_that_its_status_reports() {
         case.put(16.0, "pods", "shop/web-a", Value::Null);
         assert_eq!(case.causes(Kind::PodsDeleted), causes);
     }
+}
+
+#[test]
+fn waiting_pod_refers_to_the_rollout_that_replaced_the_last_ready_one() {
+    let mut case = Case::with(&[PATCH, PATCH]);
+    let spec = |replicas: u32| json!({ "spec": { "replicas": replicas, "template": {} } });
+    case.write(0, "deployments", "shop/web", spec(1));
+    case.put(10.5, "pods", "shop/web-a", Value::Null);
+    let mut new = pod("node-1", "", "", "");
+    new["metadata"]["ownerReferences"] = json!([{ "controller": true, "name": "web", "uid": "2" }]);
+    case.put(11.0, "pods", "shop/web-b", new.clone());
+    assert_eq!(case.steps_behind(Kind::Starting), [0]);
+    case.write(1, "deployments", "shop/web", spec(2));
+    case.put(21.0, "pods", "shop/web-c", new);
+    assert!(case.steps_behind(Kind::Starting).is_empty());
+}
+
+#[test]
+fn pull_back_off_follows_its_fault_unless_another_pull_fails() {
+    for (reason, periods) in
+        [("ImagePullBackOff", &[(40.0, Some(90.0))][..]), ("ErrImagePull", &[])]
+    {
+        let mut case = Case::with(&["action = 'pull-error'\nduration = '30s'"]);
+        for (at, reason) in [(20.0, "ErrImagePull"), (50.0, reason), (90.0, "")] {
+            let mut new = pod("node-1", "", "", "");
+            new["status"]["containerStatuses"] =
+                json!([{ "image": "web:1", "state": { "waiting": { "reason": reason } } }]);
+            case.put(at, "pods", "shop/web-b", new);
+        }
+        assert_eq!(case.periods(Kind::PullBackOff), periods);
+        let end = periods.first().map_or(90.0, |it| it.0);
+        assert_eq!(case.periods(Kind::PullFailing), [(20.0, Some(end))]);
+    }
+}
+
+#[test]
+fn restarted_pod_is_not_ready_while_it_waits_for_routes() {
+    let mut case = Case::with(&[]);
+    case.put(WARM_UP, "pods", "shop/web-b", pod("", "", "", ""));
+    case.put(20.0, "pods", "shop/web-a", pod("node-1", "Ready", "False", ""));
+    case.event(25.0, "routes.missing", &[("service", "web"), ("source", "pilot")]).process =
+        "web-a".to_owned();
+    case.miss(30.0, FailureReason::NoRoute);
+    assert_eq!(case.causes(Kind::NotReady), [Kind::RoutesMissing]);
+    let expected = "web waits for its first routes (1 of 2 pods; source: pilot)";
+    assert!(case.chain().iter().any(|it| it == expected), "{:?}", case.chain());
+}
+
+#[test]
+fn pod_that_ends_a_state_is_not_listed_as_its_cause() {
+    let mut case = Case::with(&[DELETE]);
+    case.write(0, "pods", "shop/web-a", Value::Null);
+    case.event(30.0, "routes.dropped", &[("source", "web")]).machine = "node-2".to_owned();
+    let mut new = pod("node-1", "", "", "");
+    new["metadata"]["ownerReferences"] = json!([{ "controller": true, "name": "web", "uid": "2" }]);
+    case.put(100.0, "pods", "shop/web-b", new);
+    case.miss(101.0, FailureReason::TimedOut).kind = FailureKind::NodeWithoutRoutes;
+    let expected = [
+        "web has no ready pod",
+        "node-2 drops its routes (source: web)",
+        "requests to web time out",
+    ];
+    assert_eq!(case.chain(), expected);
+}
+
+#[test]
+fn requests_that_reach_no_node_are_listed_apart_from_those_without_a_pod() {
+    let mut case = Case::with(&[]);
+    case.put(WARM_UP, "nodes", "node-1", json!({}));
+    case.change(10.0, "node-1", "", ComponentState::PoweredOff);
+    let early = case.miss(11.0, FailureReason::NoRoute);
+    early.hop = None;
+    (early.failure.service, early.failure.detail) = ("edge".to_owned(), "no node".to_owned());
+    case.put(60.0, "pods", "shop/web-a", Value::Null);
+    case.miss(70.0, FailureReason::NoRoute);
+    let mut chain = case.chain();
+    chain.retain(|it| it.starts_with("requests"));
+    assert_eq!(
+        chain,
+        ["requests find no route to edge (no node)", "requests find no route to web"]
+    );
+}
+
+#[test]
+fn rejection_that_is_reported_late_ends_with_a_complete_status() {
+    for (resource, kind) in [("daemonsets", "DaemonSet"), ("statefulsets", "StatefulSet")] {
+        let mut case = Case::with(&[]);
+        let about = json!({ "kind": kind, "namespace": "shop", "name": "web" });
+        case.put(
+            5.0,
+            "events",
+            "shop/a",
+            json!({ "reason": "FailedCreate", "involvedObject": about }),
+        );
+        for (at, pods) in [(6.0, 1), (7.0, 2)] {
+            let workload = match kind {
+                "DaemonSet" => {
+                    json!({ "status": { "desiredNumberScheduled": 2, "currentNumberScheduled": pods } })
+                }
+                _ => json!({ "spec": { "replicas": 2 }, "status": { "replicas": pods } }),
+            };
+            case.put(at, resource, "shop/web", workload);
+        }
+        assert_eq!(case.periods(Kind::CreationRejected), [(5.0, Some(7.0))]);
+    }
+}
+
+#[test]
+fn normal_start_is_in_the_chain_only_if_most_failures_waited_for_it() {
+    for (created, is_listed) in [(15.0, true), (45.0, false)] {
+        let mut case = Case::with(&[]);
+        case.put(10.0, "pods", "shop/web-a", pod("node-1", "Ready", "False", ""));
+        case.put(created, "pods", "shop/web-b", pod("node-1", "", "", ""));
+        for at in [20.0, 30.0, 40.0, 50.0] {
+            case.miss(at, FailureReason::NoRoute);
+        }
+        assert_eq!(case.chain().contains(&Kind::Starting.describe("web")), is_listed);
+    }
+}
+
+#[test]
+fn node_without_power_refuses_no_request() {
+    let mut case = Case::with(&[]);
+    case.miss(1.0, FailureReason::Refused);
+    case.change(10.0, "node-1", "", ComponentState::PoweredOff);
+    case.miss(11.0, FailureReason::Refused);
+    assert_eq!(case.periods(Kind::RequestsRefused), [(1.0, Some(4.0))]);
+    assert_eq!(case.causes(Kind::RequestsFailed), [Kind::PoweredOff]);
+}
+
+#[test]
+fn stale_routes_refer_to_the_partition_between_their_source_and_the_api() {
+    let mut case = Case::with(&["action = 'partition'\nfrom = 'node-1'\nto = 'load-balancer'"]);
+    case.fault(0, "partition", ["node-1", "elb-api"]);
+    let mut source = pod("node-1", "Ready", "True", "");
+    source["metadata"]["name"] = "pilot".into();
+    case.put(WARM_UP, "pods", "shop/pilot", source);
+    case.put(20.0, "pods", "shop/web-a", Value::Null);
+    case.change(21.0, "node-1", "web-a", ComponentState::Stopped);
+    case.miss(30.0, FailureReason::TimedOut).hop.as_mut().expect("a call").caller = "edge".into();
+    assert!(case.steps_behind(Kind::StaleRoutes).is_empty());
+    let keys = [("routes-from".to_owned(), "pilot".to_owned())].into();
+    case.scenario.platform.services.insert("edge".to_owned(), keys);
+    assert_eq!(case.steps_behind(Kind::StaleRoutes), [0]);
+}
+
+#[test]
+fn failures_that_precede_their_listed_cause_say_when_they_began() {
+    let mut case = Case::with(&[]);
+    case.miss(5.0, FailureReason::TimedOut);
+    case.change(40.0, "node-1", "web-a", ComponentState::Paused);
+    case.miss(41.0, FailureReason::TimedOut);
+    assert_eq!(case.chain(), ["web is paused", "requests to web time out (since 12:00:05)"]);
 }

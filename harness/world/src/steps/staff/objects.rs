@@ -206,6 +206,19 @@ impl ClusterStaff {
         Ok(written)
     }
 
+    /// Quotes the latest probe failure of a pod that is not ready. Only its Events have the error.
+    async fn failing_probe(&self) -> Option<String> {
+        let pods = self.api.list("/api/v1/pods").await.ok()?;
+        let events = self.api.list("/api/v1/events").await.ok()?;
+        let mut unready = items(&pods, "/items").iter().filter(|it| !accessors::is_ready(it));
+        unready.find_map(|pod| {
+            let event = items(&events, "/items").iter().rfind(|it| {
+                it["reason"] == "Unhealthy" && it["involvedObject"]["uid"] == pod["metadata"]["uid"]
+            })?;
+            Some(format!("; pod {}: {}", accessors::name(pod), accessors::text(event, "/message")))
+        })
+    }
+
     /// Installs the manifests of the scenario, and waits until their pods are ready.
     pub(super) async fn install_manifests(&self) -> Result<(), String> {
         // A webhook that is registered before it serves would reject the first pods, including its own.
@@ -220,7 +233,10 @@ impl ClusterStaff {
             let written = self.apply_all(&others).await?;
             self.await_rollouts(written.iter().map(|(_, object)| object)).await
         };
-        installed.await.map_err(failed)?;
+        if let Err(why) = installed.await {
+            let probe = self.failing_probe().await.unwrap_or_default();
+            return Err(failed(why + &probe));
+        }
         // A pod without a readiness probe is ready before it serves.
         let (workloads, platform) =
             (self.manifests().workloads.iter(), &self.context.scenario.platform);
