@@ -16,9 +16,8 @@ fn small_packet_loss_on_the_path_gives_way_to_a_worse_fault() {
     }
 }
 
-/// Returns the story of three members of etcd with these steps.
-fn etcd_story(name: &str, seed: u64, steps: &[(&str, &str)]) -> String {
-    let folder = Folder::new(name);
+/// Writes a scenario with three etcd members and these steps, and returns its path.
+pub fn etcd_scenario(folder: &Folder, seed: u64, steps: &[(&str, &str)]) -> String {
     let steps = String::from_iter(steps.iter().map(|(at, action)| step(at, action)));
     let text = format!(
         "title = 'Three members'\nworld = 'etcd'\ntime-zero = 2026-01-05T12:00:00Z\nseed = {seed}\n\
@@ -27,7 +26,12 @@ fn etcd_story(name: &str, seed: u64, steps: &[(&str, &str)]) -> String {
          act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{steps}"
     );
     std::fs::write(folder.path("three.toml"), text).expect("a file");
-    let page = prints(&["run", &folder.path("three.toml")], &[]);
+    folder.path("three.toml")
+}
+
+fn etcd_story(name: &str, seed: u64, steps: &[(&str, &str)]) -> String {
+    let folder = Folder::new(name);
+    let page = prints(&["run", &etcd_scenario(&folder, seed, steps)], &[]);
     page.split_inclusive("No run has tested").next().expect("a story").to_owned()
 }
 
@@ -76,9 +80,8 @@ fn fault_of_the_path_is_not_the_reason_of_a_request_that_never_took_it_or_has_ar
     }
 }
 
-#[test]
-fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
-    let folder = Folder::new("predecessor");
+/// Writes a mesh with a harmless rollout and one that overloads `api`, and returns its path.
+pub fn mesh_scenario(folder: &Folder) -> String {
     let deploy = step("+5s", "action = 'deploy'\nservice = 'api'\nversion = 'v2'");
     let busy =
         step("+50s", "action = 'configure'\nservice = 'api'\nset = { cpu-per-request = '4s' }");
@@ -91,8 +94,14 @@ fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
          act = [{{ name = 'day', starts = '12:00', ends = '+130s' }}]\n{deploy}{busy}"
     );
     std::fs::write(folder.path("mesh.toml"), text).expect("a file");
+    folder.path("mesh.toml")
+}
+
+#[test]
+fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
+    let folder = Folder::new("predecessor");
     let page = prints(
-        &["run", &folder.path("mesh.toml")],
+        &["run", &mesh_scenario(&folder)],
         &["api is overloaded", "at 12:00:50 team rolls out"],
     );
     assert!(!page.contains("that have stopped"), "{page}");

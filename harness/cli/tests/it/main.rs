@@ -35,6 +35,7 @@ mod small;
 mod stale_routes;
 mod stored;
 mod stories;
+mod story_causes;
 mod test_changes;
 mod test_command;
 mod test_containers;

@@ -13,10 +13,10 @@ const NAMES: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: na
     spec: {dnsPolicy: Default, terminationGracePeriodSeconds: 1, containers: [{name: names, image: names}]}}}}\n---
     {apiVersion: v1, kind: Service, metadata: {name: dns}, spec: {clusterIP: 10.96.0.10, selector: {app: names},
     ports: [{name: tcp, port: 53}, {name: udp, port: 53, targetPort: 1053, protocol: UDP}]}}\n";
-const THROUGH_EDGE: &str = "path = ['edge', 'web', 'cart']";
+pub const THROUGH_EDGE: &str = "path = ['edge', 'web', 'cart']";
 
 /// Writes the shop with a program, the objects of that program, and other keys of its journey.
-fn shop(name: &str, program: &str, journey: &str, more: &str) -> Shop {
+pub fn shop(name: &str, program: &str, journey: &str, more: &str) -> Shop {
     let image = format!(
         "image = [{{ name = '{program}', command = 'python3 -IS {program}.py', directory = '{PROGRAMS}' }}]\n"
     );

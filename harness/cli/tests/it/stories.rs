@@ -128,6 +128,41 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_with_a_ready_pod() {
     shop.prints("run", &[], &expected);
 }
 
+#[test]
+#[ignore = "slow"]
+fn story_has_pod_states_with_a_real_etcd() {
+    if !super::real_programs::can_run() || !test_support::requires("etcd") {
+        return;
+    }
+    let scale = step("+5s", "action = 'scale'\nservice = 'cart'\nreplicas = 0");
+    let expected = ["team scales cart to 0; then cart has no ready pod"];
+    Shop::with("real-etcd", &[CALLS, &scale].concat()).prints(
+        "run",
+        &["--program", "etcd=etcd"],
+        &expected,
+    );
+}
+
+#[test]
+fn rule_follows_the_write_that_made_its_condition_true() {
+    let label = |at, object| step(at, &patch(object, "metadata: {labels: {old: here}}"));
+    let rule = "[[rule]]\nname = 'bot'\naction = 'scale'\nservice = 'cart'\nreplicas = 0\n\
+                when = \"objects.nodes.exists(n, n.metadata.name == 'node-1' && 'old' in n.metadata.labels)\"\n";
+    let steps = [CALLS, &label("+5s", "node/node-1"), &label("+5s", "node/node-2"), rule].concat();
+    let story = linked(&Shop::with("trigger", &steps).prints("run", &[], &["rule bot triggers"]));
+    assert!(story.contains("patches node/node-1") && !story.contains("node/node-2"), "{story}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn startup_error_quotes_the_failing_probe() {
+    let shop = Shop::with("never-ready", "service = [{ name = 'web', delay = '2s' }]\n");
+    shop.write("shop.yaml", &MANIFEST.replace("liveness", "readiness"));
+    let output = crate::program::anatomy(&["run", &shop.file]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("Readiness probe failed: context deadline exceeded"), "{error}");
+}
+
 pub const CALLS: &str = "service = [{ name = 'web', calls = ['cart'] }]\n";
 
 #[test]
@@ -267,18 +302,24 @@ fn new_pod_of_a_stateful_set_is_no_restart() {
     shop.prints("run", &[], &["db 0 0 – – 0 – 1 web"]);
 }
 
-#[test]
-fn report_of_a_failing_dns_has_its_row_and_its_kills() {
+/// Returns a shop in which a step lowers the DNS server's memory limit too far.
+pub fn shop_with_failing_dns(name: &str) -> Shop {
     let services = "service = [{ name = 'web', calls = ['cart'] }, \
                     { name = 'dns', role = 'dns', memory = '10Mi', memory-per-request = '100Mi' }]\n";
     let patch = "spec: {template: {spec: {containers: [{name: dns, resources: {limits: {memory: 50Mi}}}]}}}";
     let limit =
         step("+10s", &format!("action = 'patch'\nobject = 'deployment/dns'\npatch = '{patch}'"));
-    let shop = Shop::with("dns", &format!("{services}{limit}"));
+    let shop = Shop::with(name, &format!("{services}{limit}"));
     let dns = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: dns}, spec: {selector: {matchLabels: {app: dns}}, \
                template: {metadata: {labels: {app: dns}}, spec: {containers: [{name: dns, image: dns}]}}}}\n---\n\
                {apiVersion: v1, kind: Service, metadata: {name: dns}, spec: {selector: {app: dns}, ports: [{port: 80}]}}";
     shop.write("shop.yaml", &format!("{}\n---\n{dns}\n", super::shop::MANIFEST));
+    shop
+}
+
+#[test]
+fn report_of_a_failing_dns_has_its_row_and_its_kills() {
+    let shop = shop_with_failing_dns("dns");
     let path = |name: &str| shop.folder.join(name).to_string_lossy().into_owned();
     let page = report(&shop.file, &path("report.html"), &["--markdown", &path("report.md")]);
     let nodes = graph(&page);
