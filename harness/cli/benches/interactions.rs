@@ -3,8 +3,8 @@
 use std::process::Command;
 
 const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/healthy-shop.toml");
-const CANDIDATES: &str = "rollout,restart,scale-down,deletion-of-pods,surge,cordon,drain:node-1,\
-    drain:node-2,loss-of-a-node:node-3,outage-of-the-registry,apiserver-restart,etcd-restart,\
+const CANDIDATES: &str = "rollout,restart,scale-down,pod-deletion,surge,cordon,drain:node-1,\
+    drain:node-2,node-loss:node-3,registry-outage,apiserver-restart,etcd-restart,\
     power-loss:master-1,slow-disk:etcd-1,slow-link:node-1,packet-loss:node-2";
 /// The unit of the times in /proc (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;

@@ -86,7 +86,7 @@ pub fn shard(text: &str) -> Result<Shard, String> {
 /// Parses a duration above zero.
 pub fn timeout(text: &str) -> Result<Duration, String> {
     let duration = parse_duration(text).filter(|duration| !duration.is_zero());
-    duration.ok_or_else(|| "expected a duration, for example 90s or 1h30m".to_owned())
+    duration.ok_or_else(|| "expected a duration above zero, for example 90s or 1h30m".to_owned())
 }
 
 /// Parses how thoroughly a search looks for undeclared barriers.

@@ -12,12 +12,12 @@ const SHOP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/hea
 fn harmful_pair_is_found_explained_saved_and_cached() {
     let folder = Folder::new("interactions");
     let (cache, html) = (folder.path("my cache"), folder.path("map.html"));
-    let options = "--only cordon,deletion-of-pods:web --gap 10s --window 30s --confirm 1 --seed 4 \
+    let options = "--only cordon,pod-deletion:web --gap 10s --window 30s --confirm 1 --seed 4 \
                    --top 1 --budget 2 --min-excess 12s --through env --jobs 1";
     let mut search = vec!["interactions", SHOP, "--cache", &cache, "--html", &html];
     search.extend(options.split(' '));
     let (page, _) = succeed(&search);
-    assert!(page.contains("1  cordon, then deletion-of-pods:web\n"), "{page}");
+    assert!(page.contains("1  cordon, then pod-deletion:web\n"), "{page}");
     assert!(page.contains("only with both: "), "{page}");
     assert!(std::fs::read_to_string(&html).expect("a report").contains("#pair-1"));
 
@@ -40,6 +40,24 @@ fn list_shows_the_selected_candidates() {
     assert!(succeed(&list).0.contains("drain:node-2  drain on=node-2\n"));
     let result = parse(&succeed(&[&list[..], &["--set=workers=4", "--json"]].concat()).0);
     assert_eq!(result["over_limit"], json!(["drain:node-3", "drain:node-4"]));
+}
+
+#[test]
+#[ignore = "slow"]
+fn cluster_that_does_not_start_has_status_2() {
+    let folder = Folder::new("interactions-start");
+    let (file, cache) = (folder.path("slow.toml"), folder.path("cache"));
+    let manifest = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: db}, spec: {
+        selector: {matchLabels: {app: db}}, template: {metadata: {labels: {app: db}}, spec: {
+        containers: [{name: db, image: db, readinessProbe: {tcpSocket: {port: 80}}}]}}}}";
+    let shop = SHOP.replace("healthy-shop.toml", "shop.yaml");
+    let text = format!(
+        "include = {SHOP:?}
+        manifests = [{shop:?}, {manifest:?}]
+        service = [{{ name = 'db', start-time = '30m' }}]"
+    );
+    std::fs::write(&file, text).expect("a file");
+    assert_rejected(&["interactions", &file, "--cache", &cache], &["unhealthy", "does not start"]);
 }
 
 #[test]

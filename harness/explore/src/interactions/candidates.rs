@@ -22,6 +22,19 @@ use crate::fuzz::generators::{self, Steps};
 const REPLACED: [&str; 6] = ["deploy", "rollback", "scale", "surge", "drain", "crash of a service"];
 /// The generators whose faults are defined by their timing.
 const AS_DRAWN: [&str; 2] = ["stalled disk", "power loss during a sync"];
+/// Kinds that are easier to type than their generator's name, which `fuzz` results store.
+const SHORT_NAMES: [(&str, &str); 10] = [
+    ("deletion of pods", "pod deletion"),
+    ("isolation of programs", "process isolation"),
+    ("kill of programs", "process kill"),
+    ("loss of a node", "node loss"),
+    ("loss of a zone", "zone loss"),
+    ("outage of the registry", "registry outage"),
+    ("pause of programs", "process pause"),
+    ("setting that is rolled back", "reverted setting"),
+    ("upgrade of masters", "master upgrade"),
+    ("upgrade of nodes", "node upgrade"),
+];
 /// The samples of a generator per possible target. A target is missed with a probability below 10⁻⁶.
 const SAMPLES_PER_TARGET: usize = 32;
 /// A surge adds this multiple of a journey's rate.
@@ -77,7 +90,8 @@ pub(super) fn all(stage: &Stage) -> Vec<Candidate> {
         let Some((target, subject)) = steps.first().and_then(|it| target(stage, &it.1)) else {
             continue;
         };
-        let (kind, target) = (hyphenate(&name), hyphenate(&target));
+        let kind = SHORT_NAMES.iter().find(|it| it.0 == name).map_or(&*name, |it| it.1);
+        let (kind, target) = (hyphenate(kind), hyphenate(&target));
         if known.insert((kind.clone(), target.clone())) {
             if !AS_DRAWN.contains(&name.as_str()) {
                 normalize(&mut steps, &subject, stage.timing);

@@ -75,7 +75,9 @@ pub fn search(
     let whole =
         RunQuery::new(stage.settings.clone(), stage.seed, Extent::UntilSeverity(Severity::Partial));
     let itself = open(&stage.scenario).map_err(SearchError::Invalid)?;
-    check_health(&stage.scenario, &itself.execute("baseline", &[whole])?[0])?;
+    let whole = itself.execute("baseline", &[whole]);
+    let whole = whole.map_err(|why| SearchError::Unhealthy(format!("its run fails: {why}")))?;
+    check_health(&stage.scenario, &whole[0])?;
 
     let runs = open(&catalog.scenario).map_err(SearchError::Invalid)?;
     let execute = |what: &str, keys: Vec<[Option<usize>; 2]>| {

@@ -19,7 +19,7 @@ pub struct Selection {
 
 impl Selection {
     /// Selects up to `targets` candidates of each kind, and all that `only` names in full. A pattern is
-    /// `KIND`, `TARGET` or `KIND:TARGET`.
+    /// `KIND`, `TARGET` or `KIND:TARGET`. If several candidates have the same steps, only the first is selected.
     ///
     /// # Errors
     /// A pattern matches no candidate.
@@ -35,8 +35,9 @@ impl Selection {
             let is_in = |patterns: &[String]| patterns.iter().any(|it| matches(it, candidate));
             (only.is_empty() || is_in(&only)) && !is_in(&skip)
         });
-        let (mut candidates, mut over_limit) = (Vec::new(), Vec::new());
-        for kind in group_by(wanted, |a, b| a.kind == b.kind) {
+        let (mut candidates, mut over_limit) = (Vec::<Candidate>::new(), Vec::new());
+        for mut kind in group_by(wanted, |a, b| a.kind == b.kind) {
+            kind.retain(|new| candidates.iter().all(|it| it.steps != new.steps));
             for (n, candidate) in interleave(kind).enumerate() {
                 match n < targets || only.contains(&candidate.name()) {
                     true => candidates.push(candidate),

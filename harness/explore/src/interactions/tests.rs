@@ -71,6 +71,16 @@ fn patterns_select_kinds_and_targets() {
 }
 
 #[test]
+fn candidates_with_the_same_steps_are_selected_once() {
+    let shop = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/healthy-shop.toml");
+    let stage = stage(shop, "", &[]);
+    let chosen = |only| names(select(&stage, only, "", 6));
+    assert_eq!(chosen("restart:web,process-kill:web"), "restart:web");
+    assert_eq!(chosen("power-loss:node-1,node-loss:node-1"), "power-loss:node-1");
+    assert_eq!(chosen("node-loss:node-1,restart:web"), "restart:web node-loss:node-1");
+}
+
+#[test]
 fn targets_are_the_single_machines_that_the_settings_give() {
     let path = |file: &str| format!("{}/../../{file}.toml", env!("CARGO_MANIFEST_DIR"));
     let etcd = stage(&path("harness/cli/tests/small"), "", &["members=3"]);

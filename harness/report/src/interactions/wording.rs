@@ -50,7 +50,9 @@ pub fn losses(cell: &Cell) -> String {
     let [excess, both, first, second] =
         [trial.excess, trial.loss_both, trial.loss_first, trial.loss_second].map(seconds);
     let severity = trial.severity.name();
-    format!("excess loss {excess}: {both} together ({severity}), {first} and {second} alone")
+    format!(
+        "excess loss {excess}: {both} together (severity: {severity}), {first} and {second} alone"
+    )
 }
 
 fn seeds(finding: &Finding) -> String {
@@ -85,7 +87,7 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     add("unconfirmed", found.unconfirmed.len(), "pair", &format!(": {refuted}"));
     let harmful = found.cells.iter().filter(|it| it.trial.interacts).count();
     let more = harmful - found.findings.len() - found.unconfirmed.len();
-    add("not repeated", more, "more pair", " interacted with this seed; see the heat map");
+    add("not rerun", more, "more pair", " interacted with this seed; see the heat map");
     let open = Vec::from_iter(
         found.cells.iter().filter(|it| !it.trial.inconclusive.is_empty()).map(short),
     );

@@ -68,7 +68,8 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         SearchError::Invalid(why) => CliError::Usage(why),
         SearchError::Failed(why) => CliError::Failed(why),
     })?;
-    let pairs = format!("{} pairs", found.cells.len());
+    let pairs =
+        format!("{} pair{}", found.cells.len(), if found.cells.len() == 1 { "" } else { "s" });
     output::print_message(&analysis::rate(&pairs, progress.new_runs(), clock.seconds()));
 
     save_pairs(&stage, &found, &options.directory)?;
