@@ -153,7 +153,7 @@ impl Cause {
         match self.failing_seeds() {
             Some(seeds) => Some(format!("{doubt}{seeds} fail without it too")),
             None => (reaching < seeds)
-                .then(|| format!("{doubt}only {reaching} of {seeds} other seeds fail with it")),
+                .then(|| format!("{doubt}only {reaching} of {seeds} other seeds fail this badly")),
         }
     }
 

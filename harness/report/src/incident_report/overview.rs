@@ -210,7 +210,7 @@ fn escalation(report: &Report, outage: Outage) -> String {
     match total.map(|phase| phase.start) {
         None => format!("At no time did {every} fail for a full minute."),
         Some(start) if start == outage.began => {
-            format!("From the beginning, {every} failed.")
+            format!("From the start of the outage, {every} failed.")
         }
         Some(start) => {
             let at = report.scenario.calendar.minute(start as f64);

@@ -102,17 +102,22 @@ impl Tail<'_> {
         let persists = |n: &usize| {
             let state = &states[*n];
             state.kind.class() == StateClass::Harm
+                && failure.depends_on(on, state)
                 && state.overlaps(self.window.start, self.window.end)
                 && 2.0 * Amount::of(state, states, &self.window).seconds >= length
                 && failure.steps.iter().any(|step| step.owns(on, state, &self.window))
         };
-        let persisting = Vec::from_iter((0..states.len()).filter(persists));
+        let mut persisting = Vec::from_iter((0..states.len()).filter(persists));
+        // These only restate that pods are down.
+        persisting
+            .sort_by_key(|n| matches!(states[*n].kind, StateKind::NotReady | StateKind::Starting));
         let why = match describe_states(persisting.iter().map(|n| &states[*n])) {
             _ if feedback.is_some_and(|it| it.sustains) => ": a feedback loop sustains it".into(),
             Some(states) => format!(", while {states}"),
             None => "; no recorded state shows why".to_owned(),
         };
-        let bound = if failure.outage.is_some_and(|it| it.has_ended) { "" } else { "at least " };
+        let bound =
+            if failure.outage.is_some_and(|it| it.has_ended) { "about " } else { "at least " };
         let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
         let resumed = failure.outage.and_then(|it| it.resumed);
         let has_break = resumed.is_some_and(|at| at as f64 > self.window.start);
@@ -192,7 +197,8 @@ pub(super) fn add(
     }
     // If it lasts into a gap between acts, the time of its end is unknown.
     let is_seen = on.base.acts.iter().any(|act| (act.start..act.end).contains(&end));
-    if is_seen && !is_explained {
+    // A recorded recovery has an exact time, whereas `end` is a bucket boundary.
+    if is_seen && !is_explained && !tree.has_end_near(end) {
         tree.add_end(end, None, format!("{name} ends"), Basis::Observed);
     }
     Ok(())

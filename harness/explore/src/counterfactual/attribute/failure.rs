@@ -71,6 +71,12 @@ pub(super) fn shrinks_in(
 }
 
 impl Failure<'_> {
+    /// Whether one of its journeys can depend on the subject of `state`.
+    pub fn depends_on(&self, on: &Experiments, state: &State) -> bool {
+        let reaches = |journey: &str| on.calls.can_reach(&[&state.subject], journey);
+        self.outage.is_none_or(|it| it.journeys.iter().any(|it| reaches(&it.name)))
+    }
+
     /// Returns the buckets within `window` in which its journeys fail, with their failed requests.
     pub fn failed_buckets(&self, run: &RunSummary, window: &Range<f64>) -> Vec<(i64, u64)> {
         let journeys = self.outage.iter().flat_map(|it| &it.journeys);

@@ -28,6 +28,7 @@ use crate::attribution::Attribution;
 use crate::runs::{RunSummary, Runs};
 use crate::story::{self, Line, LineKind};
 use crate::wording::{Basis, sentence};
+use harness_scenario::internal::Calls;
 use harness_scenario::outcome::State;
 use harness_scenario::{Scenario, Step};
 use tree::Tree;
@@ -37,6 +38,7 @@ struct Experiments<'a> {
     runs: &'a Runs<'a>,
     /// The scenario with the run's values in place of its braces.
     scenario: Scenario,
+    calls: Calls,
     base: &'a RunSummary,
     found: &'a Explanation,
 }
@@ -75,7 +77,8 @@ pub(super) fn attribute(
 ) -> Result<(), String> {
     let Some(last) = found.story.len().checked_sub(1) else { return Ok(()) };
     let scenario = runs.scenario().with_settings(&base.key.settings)?;
-    let attribution = attribution(&Experiments { runs, scenario, base, found })?;
+    let calls = Calls::of(&scenario, &base.key.settings);
+    let attribution = attribution(&Experiments { runs, scenario, calls, base, found })?;
     // The story already has the steps, including those that end an outage.
     let is_new = |line: &&Line| {
         let is_expiry = line.kind == LineKind::End && !line.causes.is_empty();

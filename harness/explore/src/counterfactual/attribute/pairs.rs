@@ -17,6 +17,8 @@ struct Condition<'a> {
     name: String,
     change: &'a ButFor,
     is_cause: bool,
+    /// The time of a step.
+    at: Option<f64>,
 }
 
 /// Adds a note and an interaction for each pair.
@@ -27,8 +29,9 @@ pub(super) fn add(
     all: &mut Vec<Interaction>,
 ) -> Result<(), String> {
     let conditions = conditions(on, failure);
-    let Some((second, others)) = conditions.split_first() else { return Ok(()) };
-    for first in others.iter().take(PAIRS_MAX) {
+    let Some((last, others)) = conditions.split_first() else { return Ok(()) };
+    for other in others.iter().take(PAIRS_MAX) {
+        let (first, second) = if other.at <= last.at { (other, last) } else { (last, other) };
         let (changes, names) = ([first.change, second.change], [&*first.name, &*second.name]);
         let conditions = changes.map(|it| it.factor.clone());
         let settings = apply(&on.scenario, &on.base.key.settings, &changes);
@@ -45,8 +48,9 @@ pub(super) fn add(
         let mechanism = Mechanism::within([&neither, &alone[0], &alone[1], on.base], window)
             .filter(|_| !rare_event_differs(&on.scenario, on.base, &neither))
             // Two losses that only add up do not interact.
-            .filter(|it| first.is_cause || *it != Mechanism::default());
-        if let Some(mechanism) = mechanism {
+            .filter(|it| other.is_cause || *it != Mechanism::default());
+        if let Some(mut mechanism) = mechanism {
+            mechanism.only_with_both.sort_by_key(|state| !failure.depends_on(on, state));
             let how = mechanism.describe(["the first", "the second"]).join("; ");
             tree.add_note(format!("{} combine in this run; {how}", names.join(" and ")));
             all.push(Interaction { conditions, mechanism });
@@ -81,11 +85,13 @@ fn conditions<'a>(on: &Experiments<'a>, failure: &Failure<'a>) -> Vec<Condition<
         name: format!("the setting {}={}", change.factor, change.from),
         change,
         is_cause: true,
+        at: None,
     });
     let of_steps = steps.iter().map(|step| Condition {
         name: step.name.clone(),
         change: step.changes[0],
         is_cause: step.cause.is_some(),
+        at: Some(step.at),
     });
     of_steps.chain(settings).collect()
 }

@@ -15,7 +15,7 @@ title = "A timeout, a surge and a repair"
 time-zero = 2024-05-14T12:00:00Z
 cluster = { zones = ["a"], namespace = "shop", etcd-members = 1, apiservers = 1 }
 act = [{ name = "day", starts = "12:00", ends = "12:05" }]
-service = [{ name = "web", replicas = 1, retries = 3 }, { name = "db", cpu-per-request = "70ms" }]
+service = [{ name = "web", replicas = 1, retries = 3 }, { name = "db", cpu-per-request = "70ms" }, { name = "idle", replicas = 1 }]
 factor = [{ name = "limit", kind = "environment", levels = ["300ms", "1s"] }]
 manifests = """
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
@@ -197,4 +197,16 @@ fn later_failures_that_need_no_trigger_are_marked() {
     let found = explained(|it| run(it, if conditions(it)[1] { 30..300 } else { 150..300 }, &[]));
     let [note] = tested(&found, LineKind::Note)[..] else { panic!("{:?}", lines(&found)) };
     assert!(note.ends_with("(requests fail in that time without that step too)"), "{note}");
+}
+
+#[test]
+fn service_that_no_failing_journey_calls_does_not_sustain_the_outage() {
+    let found = explained(|it| {
+        let end = if matches!(conditions(it), [true, true, _]) { 300 } else { 0 };
+        run(it, 30..end, &[(Crashing, "idle", end), (Overloaded, "db", end)])
+    });
+    let [pair, tail] = tested(&found, LineKind::Note)[..] else { panic!("{:?}", lines(&found)) };
+    let overload = Overloaded.describe("db");
+    assert!(pair.contains(&format!("only with both: {overload}")), "{pair}");
+    assert!(tail.ends_with(&format!("while {overload}")), "{tail}");
 }

@@ -8,7 +8,6 @@ use super::failure::{Failure, TestedStep};
 use crate::counterfactual::amount::Amount;
 use crate::story::{Line, LineKind};
 use crate::wording::Basis;
-use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{State, StateClass, StateKind};
 
@@ -90,6 +89,12 @@ impl Tree {
         }
     }
 
+    /// Whether an end is reported within one bucket of `at`.
+    pub fn has_end_near(&self, at: f64) -> bool {
+        let ends = self.lines.iter().filter(|it| it.kind == LineKind::End && it.step.is_none());
+        ends.filter_map(|it| it.at).any(|end| (end - at).abs() <= WIDTH as f64)
+    }
+
     /// Adds the tested steps of a failure, or marks their recorded lines as tested.
     pub fn add_steps(&mut self, on: &Experiments, failure: &Failure) {
         let mut placed: Vec<(&TestedStep, usize)> = Vec::new();
@@ -116,11 +121,7 @@ impl Tree {
 
     /// Attributes the states of a failure to its steps. The states in `needed` always get a line.
     pub fn add_states(&mut self, on: &Experiments, failure: &Failure, needed: &[usize]) {
-        let (calls, mut added) = (Calls::of(&on.scenario, &on.base.key.settings), 0);
-        let concerns = |state: &State| {
-            let reaches = |journey: &str| calls.can_reach(&[&state.subject], journey);
-            failure.outage.is_none_or(|it| it.journeys.iter().any(|it| reaches(&it.name)))
-        };
+        let mut added = 0;
         let during = |state: &State| state.overlaps(failure.window.start, failure.window.end);
         let mut attached = Vec::new();
         for (index, state) in on.states().iter().enumerate() {
@@ -140,7 +141,7 @@ impl Tree {
                 && Amount::of(state, std::slice::from_ref(state), &failure.window).is_notable()
                 // These only restate that pods are down.
                 && !matches!(state.kind, StateKind::NotReady | StateKind::Starting)
-                && concerns(state)
+                && failure.depends_on(on, state)
                 && !told.any(|it| it.kind == state.kind && during(it));
             let is_needed =
                 needed.contains(&index) && self.told_period(on, failure, index) == index;
@@ -178,6 +179,10 @@ impl Tree {
             });
             if self.link(owner, n) && is_later {
                 self.parents[n] = Some(owner);
+                // Only the part of a state after the step can belong to it.
+                if self.lines[n].at < at {
+                    self.lines[n].at = at;
+                }
             }
         }
     }
