@@ -98,14 +98,14 @@ pub fn but_for(
         let (factor, level) = flips[n];
         let settings = &queries[n].settings;
         let pinned = pinned_steps::pin_steps(&scenario, base, settings, Some(&factor.name))?;
-        let description = format!("{}={level} with the same steps of the staff", factor.name);
+        let description = format!("{}={level} with the same responses", factor.name);
         runs.allows(&description, &pinned).then_some(pinned)
     };
     let pinned: Vec<(usize, RunQuery)> = (0..flips.len())
         .filter_map(|n| Some((n, RunQuery::new(pin(n)?, base.seed, Extent::UntilSeverity(target)))))
         .collect();
     let pinned_queries: Vec<RunQuery> = pinned.iter().map(|(_, query)| query.clone()).collect();
-    let pinned_rows = runs.execute("with the same steps of the staff", &pinned_queries)?;
+    let pinned_rows = runs.execute("with the same responses", &pinned_queries)?;
 
     let effects = flips.iter().zip(&rows).enumerate().map(|(n, ((factor, level), row))| {
         let pinned = pinned.iter().position(|(of, _)| *of == n).map(|at| &pinned_rows[at]);

@@ -200,7 +200,7 @@ fn forbidden_counterfactuals_are_listed_and_not_run() {
         &format!("mesh-restart before ledger-rollback: {forced}"),
         &format!("apiserver-restart before mesh-restart: {forced}"),
         &format!("mesh-restart at another time: {forced}"),
-        &format!("standin=off with the same steps of the staff: {forced}"),
+        &format!("standin=off with the same responses: {forced}"),
     ] {
         let left_out = &explanation.skipped;
         assert!(left_out.iter().any(|one| one == expected), "{expected} in {left_out:?}");
