@@ -153,10 +153,10 @@ impl Oracle {
             for (place, mask) in masks {
                 if *mask == Mask::Random
                     && place.starts_with("/spec/template/metadata/")
-                    && CHECKSUMS.iter().any(|it| place.to_lowercase().contains(*it))
                     && !tolerance.ignores_place(key, place)
                     && let [Some(old), Some(new), Some(fresh)] =
                         [before, after, &self.fresh].map(|it| it.objects.get(key)?.pointer(place))
+                    && is_checksum(place, new)
                     && old == new
                     && new != fresh
                 {
@@ -170,6 +170,12 @@ impl Oracle {
         }
         stale
     }
+}
+
+fn is_checksum(place: &str, value: &Value) -> bool {
+    let is_hex = |it: &str| it.len() >= 8 && it.bytes().all(|it| it.is_ascii_hexdigit());
+    CHECKSUMS.iter().any(|it| place.to_lowercase().contains(*it))
+        || value.as_str().is_some_and(is_hex)
 }
 
 /// Returns whether a difference is an annotation or a status that reports nothing lost, unfinished or broken.
@@ -240,6 +246,7 @@ fn random_checksum_must_follow_its_file() {
         Mask::Random,
     );
     tolerance.add("configmaps/d/db", "/data/file", Mask::Random);
+    assert!(is_checksum("/sum", &json!("0a1b2c3d")) && !is_checksum("/id", &json!("Y24T4QG4")));
     let oracle = Oracle::new(of("new", "b"), tolerance, &[]);
     for (file, checksum, count) in [("new", "a", 1), ("new", "b", 0), ("other", "a", 0)] {
         assert_eq!(
