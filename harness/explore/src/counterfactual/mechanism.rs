@@ -12,7 +12,7 @@ use super::amount::Amount;
 use crate::runs::RunSummary;
 use harness_scenario::describe_duration;
 use harness_scenario::internal::lists;
-use harness_scenario::outcome::{State, StateClass};
+use harness_scenario::outcome::{State, StateClass, StateKind};
 
 /// The number of state kinds that one clause names.
 const KINDS_MAX: usize = 2;
@@ -140,6 +140,8 @@ fn compare(runs: [&[State]; 4], window: &Range<f64>) -> Mechanism {
     let mut found = Mechanism::default();
     let mut harms = first_periods(runs[3], window);
     harms.retain(|it| matches!(it.kind.class(), StateClass::Harm | StateClass::Symptom));
+    // Null Endpoints are recorded only if a proxy fails on them, so their absence shows nothing.
+    harms.retain(|it| it.kind != StateKind::NullEndpoints);
     harms.sort_by_key(|it| is_symptom(it));
     for state in harms {
         let [neither, first, second, both] = runs.map(|run| Amount::of(state, run, window));
@@ -217,6 +219,11 @@ mod tests {
         let both = [(Cordoned, 10, 200), (RequestsRefused, 30, 200), (Unschedulable, 31, 200)];
         let expected = format!("only with both: {}", web(Unschedulable));
         assert_eq!(told([&[], &both[..1], &[], &both]), [expected]);
+    }
+
+    #[test]
+    fn null_endpoints_are_not_said_to_need_both() {
+        assert_eq!(told([&[], &[], &[], &[(NullEndpoints, 10, 200)]]), NOTHING);
     }
 
     #[test]
