@@ -101,14 +101,14 @@ impl Way {
             }
             Err(RequestError::Connect(..)) => (FailureReason::Refused, "no connection"),
             Err(RequestError::Broken(..)) => {
-                (FailureReason::NoRoute, "it reaches no node that answers")
+                (FailureReason::NoRoute, "the load balancer reaches no node")
             }
             // linkerd answers 502 to all its errors, so only their texts differ.
             Ok(answer) if answer.body.starts_with(b"No hosts") => {
-                (FailureReason::NoRoute, "it knows no ready pod")
+                (FailureReason::NoRoute, "no ready pod is known")
             }
             Ok(answer) if answer.body.starts_with(b"exceeded") => {
-                (FailureReason::NoRoute, "it knows no pod that it can reach")
+                (FailureReason::NoRoute, "no known pod is reachable")
             }
             Ok(_) => (FailureReason::Refused, "the connection to the pod fails"),
         };
