@@ -53,8 +53,9 @@ pub fn run(arguments: &Arguments) -> Result<(), String> {
         let hash: String = hash.finalize()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         cache().join(format!("mini-apiserver/envtest-{hash}"))
     });
-    let failed =
-        |error: io::Error| format!("{}: {error}; choose another directory with --dir", dir.display());
+    let failed = |error: io::Error| {
+        format!("{}: {error}; choose another directory with --dir", dir.display())
+    };
     std::fs::create_dir_all(&dir).map_err(failed)?;
     // The real programs may be there.
     scripts.retain(|(name, _)| *name != "kubectl" || !is_foreign(&dir.join(name)));

@@ -106,7 +106,7 @@ fn edited_table_is_restored_and_the_prose_stays() {
         |table: &str| format!("Before.\n\n{BEGIN}actions heal -->\n\n{table}\n{END}\n\nAfter.\n");
     let mut missing = BTreeSet::from(["actions heal", "actions kill"].map(str::to_owned));
     let table = "| `action` | arguments | effect |\n|---|---|---|\n\
-                 | `heal` | | Ends all faults, and restores the power of all machines. |\n";
+                 | `heal` | | Ends all faults and powers all machines on. |\n";
     assert_eq!(regenerate(&page("| old |\n"), Path::new("a.md"), &mut missing), page(table));
     assert_eq!(Vec::from_iter(missing), ["actions kill"]);
 }
