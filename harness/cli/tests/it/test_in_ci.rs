@@ -137,7 +137,7 @@ fn sighup_writes_the_results_unless_it_is_ignored() {
         let line = format!(
             r#"cd "$OUT"
             {start} anatomy test --busy-limit 1h --json r.json --junit r.xml -- python3 -c 'while True: pass' 2>log &
-            until grep -qs '^runs without' log; do kill -0 $! || exit 1; sleep 0.05; done
+            until grep -qs '^running the baseline' log; do kill -0 $! || exit 1; sleep 0.05; done
             for signal in {signals}; do kill -s $signal $!; done
             wait $!; echo "status $?"; cat r.json r.xml"#
         );
