@@ -16,6 +16,10 @@ enum Habit {
     Merges,
     /// Stops for good after a title that it cannot use.
     GivesUp,
+    /// Reports a status, but does nothing while the spec has a title.
+    Ignores,
+    /// Sends one invalid write if the spec has a title, and stops.
+    WritesInvalid,
     /// Names its ConfigMap differently.
     Legacy,
     /// Deletes the ConfigMap of `Legacy`.
@@ -50,6 +54,12 @@ async fn reconcile(client: &Client, habit: Habit) -> kube::Result<bool> {
         Habit::GivesUp if spec["title"] == "" => return Ok(false),
         Habit::Defaults(title) if spec["title"].is_null() => {
             return patch(json!({ "spec": { "title": title } })).await;
+        }
+        Habit::Ignores if !spec["title"].is_null() => return Ok(true),
+        Habit::Ignores => _ = patch(json!({ "status": { "phase": "Ready" } })).await?,
+        Habit::WritesInvalid if !spec["title"].is_null() => {
+            let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name }, "data": { "?": "" } });
+            return Ok(maps.patch(name, &params, &Patch::Apply(map)).await.is_ok());
         }
         Habit::Migrates => _ = maps.delete("legacy", &Default::default()).await,
         _ => {}
@@ -200,4 +210,15 @@ fn exit_before_an_upgrade_names_the_old_version() {
     let test = sites(Habit::Correct).upgrade_from(anatomy::operator(|_| async {}));
     let failure = test.run().unwrap_err();
     assert!(failure.details().concat().contains("in the old version"), "{failure}");
+}
+
+#[test]
+fn value_that_breaks_a_fresh_installation_is_skipped() {
+    for (habit, reason) in
+        [(Habit::Ignores, "never writes the status"), (Habit::WritesInvalid, "apiserver rejects")]
+    {
+        let findings = titles(habit).replayed("set-field@Site/home .spec.title").unwrap();
+        let text = format!("{findings:#}");
+        assert!(findings.new.is_empty() && text.contains(reason), "{text}");
+    }
 }

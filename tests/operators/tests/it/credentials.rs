@@ -15,7 +15,7 @@ pub fn test(on_error: OnError) -> OperatorTest {
 fn password_that_is_generated_again_is_found() {
     let parts = [
         "secrets/default/users: .data.password changes from",
-        "answers GET secrets/default/users#2 with",
+        "responds to GET secrets/default/users#2 with",
     ];
     assert_eq!(assert_fails(test(OnError::Generate), &parts).check(), "written-once");
 }

@@ -83,6 +83,11 @@ fn unresolved(history: &[Entry]) -> Attempts<'_> {
     writes
 }
 
+/// Returns whether a write was rejected and never succeeded, even if the operator no longer repeats it.
+pub(crate) fn has_unresolved(history: &[Entry]) -> bool {
+    !unresolved(history).is_empty()
+}
+
 /// Finds the rejected writes that the operator is still repeating at `end`.
 pub(crate) fn find(history: &[Entry], end: Duration, tolerance: &Tolerance) -> Option<Violation> {
     describe(unresolved(history), end, tolerance)

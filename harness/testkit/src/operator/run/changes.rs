@@ -206,7 +206,7 @@ fn judge_mutation(trials: &Trials<'_>, mutation: &Mutation) -> Result<Judged, St
     let (usual, fresh) =
         (trials.fresh(&trials.resources(), Variant::Usual)?, trials.fresh(&last, Variant::Usual)?);
     // A careful operator stops the rollout of a broken value, and so rightly differs from a fresh installation.
-    if let Some(why) = find_breakage(&fresh, &usual) {
+    if let Some(why) = find_breakage(&sample.key, &fresh, &usual) {
         let why = format!("the value does not work in a fresh installation: {why}");
         return Ok((FieldResult::Skipped, Some(why), RunResult::default()));
     }
@@ -243,9 +243,18 @@ fn judge_mutation(trials: &Trials<'_>, mutation: &Mutation) -> Result<Judged, St
 }
 
 /// Says what is broken in an installation, unless it is also broken with the sample.
-fn find_breakage(fresh: &Installation, usual: &Installation) -> Option<String> {
-    if fresh.invalid_writes.is_some() && usual.invalid_writes.is_none() {
+fn find_breakage(key: &str, fresh: &Installation, usual: &Installation) -> Option<String> {
+    if (fresh.invalid_writes.is_some() && usual.invalid_writes.is_none())
+        || (fresh.has_failed_write && !usual.has_failed_write)
+    {
         return Some("the apiserver rejects what the operator writes".to_owned());
+    }
+    let has_status = |it: &Installation| {
+        let status = it.state.objects.get(key).and_then(|it| it["status"].as_object());
+        status.is_some_and(|it| !it.is_empty())
+    };
+    if has_status(usual) && !has_status(fresh) {
+        return Some("the operator never writes the status".to_owned());
     }
     let known = signals::unready(&usual.state);
     signals::unready(&fresh.state)

@@ -54,6 +54,8 @@ pub(crate) struct Installation {
     pub state: EndState,
     /// The operator's writes that the apiserver keeps rejecting.
     pub invalid_writes: Option<Violation>,
+    /// Whether a rejected write never succeeded.
+    pub has_failed_write: bool,
 }
 
 /// Why a run has no state to compare.
@@ -216,7 +218,8 @@ impl<'a> Trials<'a> {
         let at = |state: &EndState, time| {
             let history = &run.history[..run.history.partition_point(|it| it.at <= time)];
             let invalid_writes = rejected_writes::find(history, time, &baseline.tolerance);
-            Installation { state: state.clone(), invalid_writes }
+            let has_failed_write = rejected_writes::has_unresolved(history);
+            Installation { state: state.clone(), invalid_writes, has_failed_write }
         };
         let after = at(&evidence.last, run.simulated);
         let before = course
