@@ -140,7 +140,9 @@ impl Review<'_> {
             if has_swapped && failover.is_none() {
                 self.reasons.push("two members have swapped roles".into());
             }
-            if has_swapped || failover.is_some() {
+            // A second loss can undo the first failover, so that no role seems to have moved.
+            let losses = self.run.history.chunks(1).filter(|it| loss(it).count > 0).count();
+            if has_swapped || failover.is_some() || losses > 1 {
                 // A message that still has the baseline's text is stale, so it must differ without the renaming too.
                 let mut reworded = end.differences(baseline, &expected.tolerance);
                 reworded.retain(|it| {
