@@ -76,8 +76,12 @@ fn new_and_older_secrets_belong_to_their_user_alone() {
     fs::write(dir.path().join("config"), "older").expect("room");
     let opened_before = File::open(dir.path().join("config")).expect("it exists");
     let messages = Run::start(&dir, "", flags).end();
-    for place in ["modes in data,", "modes in data/etcd,", "modes in certs,", "the mode of config"]
-    {
+    for place in [
+        "permissions in data,",
+        "modes in data/etcd,",
+        "permissions in certs,",
+        "the mode of config",
+    ] {
         assert!(messages.contains(&format!("changed {place}")), "{place}\n{messages}");
     }
     assert_eq!(secrets().into_iter().find(|path| is_open(path)), None);
@@ -155,6 +159,6 @@ fn connections_above_the_limit_get_one_warning() {
     let connect = |_| TcpStream::connect(address).expect("the kernel accepts it");
     let mut idle: Vec<TcpStream> = (0..40).map(connect).collect();
     let _ = idle[39].read_to_end(&mut Vec::new());
-    let (messages, warning) = (run.end(), format!("32 connections to {address} are open"));
+    let (messages, warning) = (run.end(), format!("limit of 32 connections to {address}:"));
     assert_eq!(messages.matches(&warning).count(), 1, "{messages}");
 }
