@@ -2,7 +2,7 @@
 
 use apimachinery::selector::Selector;
 use harness_scenario::outcome::{ComponentState, FailurePlace, FailureReason, StateKind as Kind};
-use harness_scenario::platform::{Keys, Role};
+use harness_scenario::platform::{Keys, Role, Schema};
 use harness_scenario::{Programs, SystemKind};
 use mini_apiserver::rest_client::accessors::{items, split};
 use serde_json::Value;
@@ -119,7 +119,7 @@ impl Run<'_> {
                 return Vec::new();
             };
             return self.workload_writer(call.service, before, |old, new| {
-                error_rate(old) != error_rate(new)
+                setting(old, "errors") != setting(new, "errors")
             });
         }
         if call.reason == FailureReason::Refused || matches!(miss.kind, FailureKind::HttpStatus(_))
@@ -127,12 +127,41 @@ impl Run<'_> {
             // The pod has responded.
             own.clear();
         }
+        let slowdown = own.last().map(|n| self.slowdown(miss, *n)).unwrap_or_default();
         let silent = Vec::from_iter(own.into_iter().flat_map(|n| self.at_pod(n, call)));
         silent.otherwise(|| self.behind_proxy(miss, call)).otherwise(|| {
-            self.facts.find(&[Kind::Overloaded, Kind::ApiLost], call.period, |it| {
+            let states = self.facts.find(&[Kind::Overloaded, Kind::ApiLost], call.period, |it| {
                 (&*it.subject, &it.machine) == (call.service, &miss.machine)
-            })
+            });
+            [states, slowdown].concat()
         })
+    }
+
+    /// Returns the step that made pod `n` too slow for this request even without other load.
+    fn slowdown(&self, miss: &Miss, n: usize) -> Vec<Id> {
+        let (scenario, pod) = (self.records.scenario, &self.records.objects.pods[n]);
+        let journey = scenario.workload.journeys.iter().find(|it| *it.name == *miss.journey);
+        let is_too_slow = |spec: &Value| {
+            let mut profile = scenario.platform.profile(&pod.service);
+            for key in ["delay", "cpu-per-request"] {
+                if setting(spec, key).is_some_and(|value| profile.set(key, &value).is_err()) {
+                    // Such a pod does not start.
+                    return false;
+                }
+            }
+            let time = profile.delay + profile.cpu_per_request;
+            match miss.failure.reason {
+                FailureReason::TimedOut => time.as_secs_f64() >= miss.ended - miss.began,
+                FailureReason::Late => journey.is_some_and(|it| !it.is_in_time(time)),
+                _ => false,
+            }
+        };
+        let (resource, key) = self.workload(&pod.service);
+        let version = self.records.objects.at(resource, &key, pod.created());
+        if !version.is_some_and(|it| is_too_slow(&it.object["spec"])) {
+            return Vec::new();
+        }
+        self.workload_writer(&pod.service, (f64::MIN, pod.created()), |old, _| !is_too_slow(old))
     }
 
     /// Returns why a real proxy got no response from the next service of the journey.
@@ -341,10 +370,10 @@ impl Run<'_> {
     }
 }
 
-/// Returns the `errors` setting in a workload's pod template.
-fn error_rate(spec: &Value) -> Option<String> {
+/// Returns a service setting from a workload's pod template.
+fn setting(spec: &Value, key: &str) -> Option<String> {
     let annotations = spec["template"]["metadata"]["annotations"].as_object().into_iter().flatten();
     let variables = items(spec, "/template/spec/containers/0/env").iter().map(|it| &it["value"]);
     let mut texts = annotations.map(|it| it.1).chain(variables).filter_map(Value::as_str);
-    texts.find_map(|it| serde_json::from_str::<Keys>(it).ok()?.remove("errors"))
+    texts.find_map(|it| serde_json::from_str::<Keys>(it).ok()?.remove(key))
 }
