@@ -26,3 +26,16 @@ fn explanation_of_a_planted_pair_has_both_causes_the_mechanism_and_the_repair() 
     let held = Vec::from_iter(laws.iter().map(|law| law["held"].as_u64()));
     assert_eq!(held, [Some(1); 3], "{}", String::from_utf8_lossy(&output.stderr));
 }
+
+/// In case 204, a rollback recreates slow pods. In case 170, the repair restarts an overloaded apiserver.
+#[test]
+#[ignore = "slow"]
+fn repair_that_also_fails_requests_is_not_taken_for_the_cause() {
+    let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/repairs");
+    for case in ["204..205", "170..171"] {
+        let arguments = ["verify", "--random", case, "--stories", "--out", directory, "--json=-"];
+        let output = crate::program::anatomy(&arguments);
+        let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        assert_eq!(result["laws"][0]["held"], 1, "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}

@@ -181,6 +181,17 @@ impl Planted<'_> {
         Ok(())
     }
 
+    /// Returns whether the repair in line `n` is only blamed for harm that it really does, such as
+    /// the requests that a restart drops. An earlier chain must already explain the outage.
+    fn is_side_effect(&self, lines: &[Line], n: usize) -> Result<bool, String> {
+        let effects = Vec::from_iter((0..lines.len()).filter(|it| lines[*it].causes.contains(&n)));
+        let mut holds = !effects.is_empty() && lines[..n].iter().any(|it| !it.causes.is_empty());
+        for effect in effects {
+            holds = holds && self.needs_its_steps(lines, effect)?;
+        }
+        Ok(holds)
+    }
+
     /// Says what is false about line `n`.
     fn mistake(&self, lines: &[Line], n: usize) -> Result<Option<&'static str>, String> {
         let (line, total) = (&lines[n], self.outage.failed);
@@ -191,8 +202,11 @@ impl Planted<'_> {
                 let difference = all(&*self.without(step)?).abs_diff(all(self.run));
                 (10 * difference <= total).then_some("names a harmless step")
             }
-            (LineKind::Step, "repairer", _) => (!lines.iter().any(|it| is_step_of(it, "culprit")))
-                .then_some("takes the repair for the cause"),
+            (LineKind::Step, "repairer", _) => {
+                let has_culprit = lines.iter().any(|it| is_step_of(it, "culprit"));
+                (!has_culprit && !self.is_side_effect(lines, n)?)
+                    .then_some("takes the repair for the cause")
+            }
             (LineKind::End, "repairer", Some(step)) if line.basis == Basis::Tested => {
                 let later = |run: &RunSummary| failed(run, self.outage.end..i64::MAX);
                 (later(&*self.without(step)?) <= later(self.run))
