@@ -32,9 +32,10 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             Ok(labels),
             "a selector parses its own text"
         );
-        let matches =
-            |text: &str| Selector::parse(text, "", pods).expect("a selector").matches(&pod);
-        assert_eq!(matches(text), parts.iter().all(|part| matches(part)), "a comma means and");
+        // Unlike the grammar, a selector also rejects invalid label values.
+        let matches = |text: &str| Selector::parse(text, "", pods).ok().map(|it| it.matches(&pod));
+        let all = parts.iter().try_fold(true, |all, part| Some(matches(part)? && all));
+        assert_eq!(matches(text), all, "a comma means and");
     }
     if let Ok(selector) = Selector::parse("", text, pods) {
         let matches = |text| Selector::parse("", text, pods).expect("a selector").matches(&pod);
