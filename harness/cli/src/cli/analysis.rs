@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use harness_env::Lock;
+use harness_report::terminal::counted;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
@@ -135,8 +136,8 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
     }
     let (took, rate) =
         (harness_report::terminal::duration(seconds), new_runs as f64 / seconds * 60.0);
-    let runs = if new_runs == 1 { "run" } else { "runs" };
-    format!("{requested}, {new_runs} new {runs} in {took}: {rate:.1} runs per minute\n")
+    let runs = counted(new_runs as usize, "new run");
+    format!("{requested}, {runs} in {took}: {rate:.1} runs per minute\n")
 }
 
 /// Shows progress as a bar on a terminal and as lines elsewhere.
@@ -171,10 +172,10 @@ impl State {
     fn describe(&self, seconds: f64) -> String {
         let done = self.new_runs;
         let Some(expected) = self.expected.filter(|expected| *expected > done) else {
-            return format!("{}: {done} runs", self.what);
+            return format!("{}: {}", self.what, counted(done, "run"));
         };
         if done == 0 {
-            return format!("{}: 0 of about {expected} runs", self.what);
+            return format!("{}: 0 of about {}", self.what, counted(expected, "run"));
         }
         let left = seconds / done as f64 * (expected - done) as f64;
         let left = harness_report::terminal::duration(left);
@@ -236,6 +237,9 @@ mod tests {
             ..State::default()
         };
         assert_eq!(state(0, Some(9)).describe(0.0), "cells: 0 of about 9 runs");
+        assert_eq!(state(0, Some(1)).describe(0.0), "cells: 0 of about 1 run");
+        assert_eq!(state(1, None).describe(60.0), "cells: 1 run");
+        assert_eq!(state(1200, None).describe(60.0), "cells: 1,200 runs");
         assert_eq!(state(4, None).describe(60.0), "cells: 4 runs");
         let text = state(10, Some(60)).describe(300.0);
         assert_eq!(text, "cells: 10 of about 60 runs, 25 min left");

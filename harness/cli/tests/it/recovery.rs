@@ -44,7 +44,7 @@ fn ranges_are_swept_in_shards_merged_resumed_and_reported() {
     run(&["--shard", "1/3", "--out", &second, "--through", "env"]);
     succeed(&["merge", &first, &second, "--out", &all]);
     let (map, messages) = run(&["--out", &all]);
-    assert!(messages.contains("6 runs are already in the file"), "{messages}");
+    assert!(messages.contains("the file already has 6 runs"), "{messages}");
     assert_eq!(read(&all).lines().count(), 8);
     assert_eq!(["○ 0/2/0", "● 0/0/2"].map(|cell| map.matches(cell).count()), [2, 2], "{map}");
 

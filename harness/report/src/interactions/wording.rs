@@ -3,12 +3,10 @@
 use harness_explore::interactions::{Cell, Finding, Interactions};
 use harness_scenario::internal::lists::shorten;
 
+use crate::terminal::counted;
+
 /// The items of a list that are named before the rest is counted.
 const NAMED_MAX: usize = 5;
-
-pub fn count(n: usize, noun: &str) -> String {
-    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
-}
 
 pub fn seconds(loss: f64) -> String {
     format!("{} s", loss.round() as i64)
@@ -24,7 +22,7 @@ pub fn headline(found: &Interactions) -> String {
     let result = match found.findings.len() {
         0 if found.cells.is_empty() => "no pair could be tried".to_owned(),
         0 => "no interaction confirmed".to_owned(),
-        n => format!("{} confirmed", count(n, "interaction")),
+        n => format!("{} confirmed", counted(n, "interaction")),
     };
     format!("{}: {result}", found.scenario)
 }
@@ -33,8 +31,8 @@ pub fn method(found: &Interactions) -> String {
     format!(
         "Ran {} alone and {} with seed {}. The second of a pair starts {} s after the first, and the \
          run ends {} s later. Losses are lost time, summed over the journeys.",
-        count(found.candidates.len(), "candidate"),
-        count(found.cells.len(), "pair"),
+        counted(found.candidates.len(), "candidate"),
+        counted(found.cells.len(), "pair"),
         found.seed,
         found.timing.gap,
         found.timing.window
@@ -56,7 +54,11 @@ pub fn losses(cell: &Cell) -> String {
 }
 
 fn seeds(finding: &Finding) -> String {
-    format!("{} of {}", finding.confirmed_seeds(), count(finding.confirmations.len(), "fresh seed"))
+    format!(
+        "{} of {}",
+        finding.confirmed_seeds(),
+        counted(finding.confirmations.len(), "fresh seed")
+    )
 }
 
 /// Returns the losses of a finding, its evidence and its mechanism.
@@ -79,7 +81,7 @@ pub fn details(found: &Interactions, finding: &Finding) -> Vec<String> {
 pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     let mut gaps = Vec::new();
     let mut add = |label, n: usize, noun: &str, rest: &str| {
-        gaps.extend((n > 0).then(|| (label, count(n, noun) + rest)));
+        gaps.extend((n > 0).then(|| (label, counted(n, noun) + rest)));
     };
     let short = |cell: &Cell| format!("{} then {}", cell.first, cell.second);
     let refuted =
@@ -105,7 +107,7 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     let left = &found.not_tried;
     let kinds = match left.kind_pairs.len() {
         0 => "every pair of kinds was tried with some targets".to_owned(),
-        n => format!("this leaves out {} of kinds", count(n, "pair")),
+        n => format!("this leaves out {} of kinds", counted(n, "pair")),
     };
     add("not tried", left.pairs.len(), "pair", &format!(" beyond --budget; {kinds}"));
     let over = format!(" beyond --targets: {}", list(left.over_limit.clone()));

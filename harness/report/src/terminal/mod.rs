@@ -43,6 +43,8 @@ pub use sealing::sealing;
 pub use sweep::summary;
 pub use table::Table;
 #[doc(hidden)]
+pub use text::counted;
+#[doc(hidden)]
 pub use text::speedup;
 pub use text::{Paint, duration, p_value, thousands, wrap};
 pub(crate) use verdict::SPED_UP;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::evidence::{assumed, note};
 use super::text::{Paint, heading, paint, paragraph};
-use super::{WIDTH, thousands};
+use super::{WIDTH, counted};
 use crate::map_view::{LEGEND, MapView, views};
 use harness_explore::assumptions::assumptions;
 use harness_explore::sweep::{Recovery, RecoveryMap, SweepLine};
@@ -14,7 +14,7 @@ use harness_scenario::Scenario;
 /// Renders the maps and the violations of their lines. It prints no share over all cells, which
 /// would depend on the choice of the ranges.
 pub fn recovery_maps(scenario: &Scenario, maps: &[RecoveryMap], lines: &[SweepLine]) -> String {
-    let mut page = format!("{} runs\n", thousands(lines.len() as u64));
+    let mut page = counted(lines.len(), "run") + "\n";
     for view in views(scenario, maps) {
         heading(&mut page, &view.title);
         note(&mut page, &view.evidence);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::evidence::{assumed, note, seeds};
-use super::{severity_style, thousands};
+use super::{counted, severity_style, thousands};
 use harness_analysis::stats::wilson;
 use harness_explore::assumptions::assumptions;
 use harness_explore::sweep::SweepLine;
@@ -17,7 +17,7 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     let runs = lines.len() as u64;
     let count =
         |hit: &dyn Fn(&SweepLine) -> bool| lines.iter().filter(|line| hit(line)).count() as u64;
-    let mut page = format!("{} runs\n", thousands(runs));
+    let mut page = counted(lines.len(), "run") + "\n";
     for severity in Severity::ALL {
         let hits = count(&|line| line.severity == severity);
         if hits > 0 {

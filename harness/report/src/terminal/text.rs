@@ -95,6 +95,12 @@ pub fn thousands(n: u64) -> String {
     harness_explore::story::thousands(n)
 }
 
+/// Formats a count with a noun that has a regular plural: `1 run`, `5,700 runs`.
+#[doc(hidden)]
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", thousands(count as u64), if count == 1 { "" } else { "s" })
+}
+
 /// Formats a multiple of real time, with two significant digits if it is below 1: `17×`, `0.042×`.
 pub fn speedup(factor: f64) -> String {
     let places = if factor > 0.0 && factor < 1.0 { 1.0 - factor.log10().floor() } else { 0.0 };

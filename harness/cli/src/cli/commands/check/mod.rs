@@ -6,6 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::request;
 use crate::cli::run_cost::RunCost;
 use args::CheckArgs;
+use harness_report::terminal::counted;
 use harness_scenario::{Scenario, escape, known_names};
 
 /// Checks a scenario and settings, and prints what a run would simulate.
@@ -56,12 +57,11 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
 
 /// Describes the size of a scenario.
 fn extent(scenario: &Scenario) -> String {
-    let count = |n: usize, what: &str| format!("{n} {what}{}", if n == 1 { "" } else { "s" });
     let rules = scenario.steps().filter(|step| step.rule.is_some()).count();
     let (steps, objects) = (scenario.steps().count() - rules, scenario.manifests.objects.len());
     let (acts, factors) = (scenario.acts.len(), scenario.factors.len());
-    let mut parts = vec![count(acts, "act"), count(steps, "step"), count(factors, "factor")];
-    parts.extend((rules > 0).then(|| count(rules, "assumed rule")));
-    parts.extend((objects > 0).then(|| count(objects, "object") + " from manifests"));
+    let mut parts = vec![counted(acts, "act"), counted(steps, "step"), counted(factors, "factor")];
+    parts.extend((rules > 0).then(|| counted(rules, "assumed rule")));
+    parts.extend((objects > 0).then(|| counted(objects, "object") + " from manifests"));
     parts.join(", ")
 }

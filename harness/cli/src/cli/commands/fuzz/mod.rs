@@ -19,7 +19,7 @@ use harness_explore::fuzz::{
     simple_schedules,
 };
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
-use harness_report::terminal;
+use harness_report::terminal::{self, counted};
 use harness_scenario as scenario;
 use harness_scenario::{Scenario, escape};
 
@@ -88,8 +88,7 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         searches.extend(random);
     }
     progress.bar.finish_and_clear();
-    let count =
-        format!("{} schedule{}", searches.len(), if searches.len() == 1 { "" } else { "s" });
+    let count = counted(searches.len(), "schedule");
     output::print_message(&analysis::rate(&count, counter.executed(), clock.seconds()));
     let findings: Vec<SavedFinding> =
         searches.iter().map(|search| written(&plan, &folder, search)).collect::<Result<_, _>>()?;

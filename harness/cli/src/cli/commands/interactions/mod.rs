@@ -10,6 +10,7 @@ use harness_explore::interactions::{
 };
 use harness_explore::runs::RunCache;
 use harness_report::interactions as render;
+use harness_report::terminal::counted;
 use harness_scenario::{Format, escape};
 use serde_json::json;
 
@@ -68,8 +69,7 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         SearchError::Invalid(why) => CliError::Usage(why),
         SearchError::Failed(why) => CliError::Failed(why),
     })?;
-    let pairs =
-        format!("{} pair{}", found.cells.len(), if found.cells.len() == 1 { "" } else { "s" });
+    let pairs = counted(found.cells.len(), "pair");
     output::print_message(&analysis::rate(&pairs, progress.new_runs(), clock.seconds()));
 
     save_pairs(&stage, &found, &options.directory)?;

@@ -6,6 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::output;
 use args::MergeArgs;
 use harness_explore::sweep::{MergeError, Merged, merge};
+use harness_report::terminal::counted;
 
 /// Joins result files.
 pub fn run(args: &MergeArgs) -> Result<u8, CliError> {
@@ -16,7 +17,9 @@ pub fn run(args: &MergeArgs) -> Result<u8, CliError> {
             _ => CliError::Usage(error.to_string()),
         })?;
     output::print_message(&format!(
-        "{runs} runs; dropped {repeated} repeated and {incomplete} incomplete lines\n"
+        "{}; dropped {repeated} repeated and {}\n",
+        counted(runs, "run"),
+        counted(incomplete, "incomplete line")
     ));
     let counts =
         serde_json::json!({ "runs": runs, "repeated": repeated, "incomplete": incomplete });

@@ -13,7 +13,7 @@ use args::SweepArgs;
 use harness_explore::formats;
 use harness_explore::runs::Execute;
 use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, open_matching};
-use harness_report::terminal::{recovery_maps, summary};
+use harness_report::terminal::{counted, recovery_maps, summary};
 use harness_scenario::Request;
 
 /// Executes the runs that the file does not contain yet, then prints a summary or a map of all.
@@ -84,8 +84,8 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     }
     if !failures.is_empty() {
         failures.sort();
-        let count = failures.len();
-        return Err(CliError::Failed(format!("{count} runs failed:\n{}", failures.join("\n"))));
+        let runs = counted(failures.len(), "run");
+        return Err(CliError::Failed(format!("{runs} failed:\n{}", failures.join("\n"))));
     }
     Ok(u8::from(lines.iter().any(|line| !line.violations.is_empty())))
 }
@@ -96,11 +96,12 @@ fn row(line: &SweepLine) -> std::io::Result<String> {
 
 fn print_reused(kept: usize, others: usize) {
     if kept > 0 {
-        output::print_message(&format!("{kept} runs are already in the file\n"));
+        output::print_message(&format!("the file already has {}\n", counted(kept, "run")));
     }
     if others > 0 {
         output::print_message(&format!(
-            "ignored {others} lines from a different scenario, build or configuration\n"
+            "ignored {} from a different scenario, build or configuration\n",
+            counted(others, "line")
         ));
     }
 }

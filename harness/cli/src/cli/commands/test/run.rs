@@ -13,6 +13,7 @@ use harness_env::real::Replacement;
 use harness_explore::formats;
 use harness_explore::sweep::pool;
 use harness_explore::workers::Workers;
+use harness_report::terminal::counted;
 
 use super::args::TestArgs;
 use super::build::build;
@@ -152,10 +153,10 @@ impl Outputs {
             let runs = coverage.summary.single + coverage.summary.pairs;
             let (rate, took) =
                 (runs as f64 / seconds * 60.0, harness_report::terminal::duration(seconds));
-            let noun = if runs == 1 { "schedule" } else { "schedules" };
+            let schedules = counted(runs, "schedule");
             // The schedules of a cache take no time.
             let rate = if self.has_cache { String::new() } else { format!(": {rate:.0} a minute") };
-            output::print_message(&format!("{runs} {noun} in {took}{rate}\n"));
+            output::print_message(&format!("{schedules} in {took}{rate}\n"));
         }
         let texts: [(_, &dyn Fn() -> String); 3] = [
             ("--json", &|| verdict.json()),
@@ -277,8 +278,8 @@ impl Search<'_> {
             bar.set_message(format!("schedules{findings}"));
             let mut shared = shared.lock();
             shared.findings = rounds.so_far();
-            let noun = if done == 1 { "schedule" } else { "schedules" };
-            shared.activity = bar.is_hidden().then(|| format!("{done} {noun}{findings}"));
+            shared.activity =
+                bar.is_hidden().then(|| format!("{}{findings}", counted(done, "schedule")));
             for (failure, invocation) in rounds.met().skip(announced).zip(invocation.iter().cycle())
             {
                 let text =
@@ -298,12 +299,12 @@ impl Search<'_> {
                 bar.suspend(|| output::print_labelled("warning", warning));
             }
             if bar.is_hidden() {
-                let unit = if settings.max_time.is_some() {
-                    noun.to_owned()
+                let progress = if settings.max_time.is_some() {
+                    counted(done, "schedule")
                 } else {
-                    format!("of {total} schedules")
+                    format!("{done} of {total} schedules")
                 };
-                output::print_message(&format!("{done} {unit}{findings}\n"));
+                output::print_message(&format!("{progress}{findings}\n"));
             }
         };
         let mut rounds = Rounds::new(&plan);
