@@ -231,7 +231,7 @@ fn suggest_changes(missed: &Injection, known: &[Injection]) -> String {
 fn not_injected(injection: &Injection) -> String {
     match injection.fault.is_change() {
         true => format!("the test has no change `{injection}`"),
-        false => format!("the moment of `{injection}` was never reached"),
+        false => format!("`{injection}` was not injected: no request or event matched it"),
     }
 }
 

@@ -355,8 +355,9 @@ impl FromStr for Injection {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let (name, moment) =
-            text.split_once('@').ok_or_else(|| format!("expected FAULT@MOMENT, found {text:?}"))?;
+        let (name, moment) = text.split_once('@').ok_or_else(|| {
+            format!("expected FAULT@MOMENT, such as `kill@POST pods/default/web`, found {text:?}")
+        })?;
         Ok(Injection { fault: name.parse()?, moment: moment.parse()? })
     }
 }

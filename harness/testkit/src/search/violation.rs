@@ -62,7 +62,7 @@ impl Basis {
 
     pub fn describe(self) -> &'static str {
         match self {
-            Basis::Check => "a check fails regardless of the baseline",
+            Basis::Check => "a check failed",
             Basis::Object => "an object is unhealthy, missing or leaked",
             Basis::Repaired => "the operator itself repairs the difference after a restart",
             Basis::Value => "a value differs from the baseline",

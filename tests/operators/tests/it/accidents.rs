@@ -71,7 +71,9 @@ fn replay_of_a_moment_that_does_not_occur_says_so() {
     let replayed = anatomy::operator(shards::run).try_replay("kill@POST secrets/default/a");
     let timeline = replayed.expect("a schedule").expect("no violation");
     assert!(
-        timeline.ends_with("the moment of `kill@POST secrets/default/a` was never reached\n"),
+        timeline.ends_with(
+            "`kill@POST secrets/default/a` was not injected: no request or event matched it\n"
+        ),
         "{timeline}"
     );
 }

@@ -129,7 +129,9 @@ async fn collection(api: &Api, object: &Value) -> Result<Option<String>, Refusal
 
 fn not_served(object: &Value) -> String {
     let (kind, version) = (text(object, "/kind"), text(object, "/apiVersion"));
-    format!("no CustomResourceDefinition for the kind {kind} of {version} is installed")
+    format!(
+        "unknown kind {kind} in {version}: check the spelling, or install its CustomResourceDefinition"
+    )
 }
 
 /// Returns whether the apiserver serves the resource of a CustomResourceDefinition.
