@@ -35,7 +35,7 @@ pub(crate) fn resolve(env: &Env, name: &str) -> io::Result<Vec<IpAddr>> {
         let known = Vec::from_iter(state.hosts.borrow().iter().chain(names.keys()).cloned());
         let client = crate::hosts::process_label(&env.identity().machine, &env.identity().process);
         sim.fail(format!(
-            "{client} connected to the unknown host {name:?}; expected one of {known:?}"
+            "{client} tried to connect to the unknown host {name:?}; expected one of {known:?}"
         ));
     }
     Err(io::Error::new(io::ErrorKind::InvalidInput, format!("unknown host {name:?}")))

@@ -80,7 +80,7 @@ fn unknown_name_fails_the_test() {
         sim.kill(["web", "wbe"])
     });
     assert_fails("tests/it/strictness.rs:", |sim| _ = sim.partition("web", "wbe"));
-    assert_fails(r#"a connected to the unknown host "wbe""#, |sim| {
+    assert_fails(r#"a tried to connect to the unknown host "wbe""#, |sim| {
         sim.host("a", async |env| connect(&env, "wbe:7").await.map(drop).or(Ok(())));
     });
 }

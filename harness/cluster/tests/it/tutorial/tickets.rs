@@ -7,7 +7,7 @@ use tokio::time::sleep;
 async fn next_ticket(client: &etcd::Client) -> Result<u8> {
     let read = client.range(RangeRequest { key: "last".into(), ..Default::default() }).await?;
     let ticket = read.kvs.first().map_or(0, |pair| pair.value[0]) + 1;
-    sleep(Duration::from_millis(200)).await; // Prints the ticket.
+    sleep(Duration::from_millis(200)).await; // Simulates printing the ticket.
     let value = vec![ticket].into();
     client.put(PutRequest { key: "last".into(), value, ..Default::default() }).await?;
     Ok(ticket)
