@@ -51,6 +51,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Some(next) =
         cron::Schedule::parse(text).ok().and_then(|it| it.next(now, "Europe/Berlin"))
     {
-        assert!(next > now && next % 60 == 0);
+        assert!(next > now);
+        assert!(next % 60 == 0 || text.contains("@every"), "only an interval can have seconds");
     }
 });
