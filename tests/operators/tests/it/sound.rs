@@ -92,6 +92,21 @@ fn record_of_an_object_that_the_operator_never_sees_may_be_missing() {
 }
 
 #[test]
+fn conflict_leaves_no_finalizer_if_another_fault_interrupts_it() {
+    let test =
+        anatomy::operator(values::records).workload(|client| create_and_delete(client, "records"));
+    for other in [
+        "resource-outage@WATCH configmaps/default#2",
+        "group-outage@WATCH configmaps/default#2",
+        "apiserver-restart@MODIFIED configmaps/default/users",
+        "kill@MODIFIED configmaps/default/users",
+    ] {
+        let schedule = format!("conflict@PATCH configmaps/default/users, {other}");
+        assert_replays(&test, &schedule, "← conflict");
+    }
+}
+
+#[test]
 fn ports_in_the_order_of_arrival_pass_with_a_line() {
     let test = anatomy::operator(values::ports).workload(|client| async move {
         let maps = maps(client);

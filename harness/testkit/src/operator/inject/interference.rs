@@ -22,6 +22,8 @@ use crate::search::{Effect, Exchange, Fault, Injector};
 
 /// The finalizer that another client holds during a conflict.
 const FINALIZER: &str = "anatomy.dev/another-client";
+/// How long that client waits for the operator's request before it removes its finalizer.
+const CONFLICT_MAX: Duration = Duration::from_secs(2);
 /// The aggregated API that [`Fault::BrokenGroup`] adds, and the time after which discovery has it.
 pub(crate) const BROKEN_GROUP: &str = "broken.anatomy.dev";
 const REGISTRATION: Duration = Duration::from_millis(50);
@@ -156,6 +158,7 @@ impl OtherClients {
             let all: Value =
                 items(&meta["finalizers"]).cloned().chain([FINALIZER.into()]).collect();
             let meta = json!({ "finalizers": all, "resourceVersion": meta["resourceVersion"] });
+            self.world.spawn(self.clone().expire_conflict(path.to_owned()));
             let _ = self.api.patch(path, &json!({ "metadata": meta })).await;
             return;
         }
@@ -164,6 +167,16 @@ impl OtherClients {
         let request =
             PutRequest { key, ignore_value: true, ignore_lease: true, ..Default::default() };
         let _ = injector.cluster().etcd_client(&self.env, "another-client").put(request).await;
+    }
+
+    /// Ends a conflict whose request gets no response because another fault rejects or drops it.
+    async fn expire_conflict(self, path: String) {
+        let is_held = |it: &Value| items(&it["metadata"]["finalizers"]).any(|it| it == FINALIZER);
+        sleep(CONFLICT_MAX).await;
+        while self.mirror.lock().objects.iter().any(|(_, it)| is_held(it)) {
+            self.end_conflict(&path).await;
+            sleep(CONFLICT_MAX).await;
+        }
     }
 
     async fn end_conflict(&self, path: &str) {
