@@ -102,7 +102,11 @@ fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
     let folder = Folder::new("predecessor");
     let page = prints(
         &["run", &mesh_scenario(&folder)],
-        &["api is overloaded", "at 12:00:50 team rolls out"],
+        &[
+            "api is overloaded",
+            "observed At 12:00:50 team rolls out",
+            "the failures: at 12:00:05 team deploys api v2.",
+        ],
     );
     assert!(!page.contains("that have stopped"), "{page}");
 }
