@@ -52,7 +52,8 @@ class Result(unittest.TestResult):
         print("\\nFAILED" if why else "\\nPASSED", it.id(), *why[:1], flush=True)
 tests = {it.id(): it for it in flat(unittest.defaultTestLoader.loadTestsFromName(sys.argv[1]))}
 if sys.argv[2:]:
-    unittest.TestSuite(tests[name] for name in sys.argv[2:]).run(Result())
+    # The suite frees each finished test. Otherwise the calls that its mocks recorded slow every later collection.
+    unittest.TestSuite(tests.pop(name) for name in sys.argv[2:]).run(Result())
 else:
     print(*tests)
 """
