@@ -28,11 +28,12 @@ fn explanation_of_a_planted_pair_has_both_causes_the_mechanism_and_the_repair() 
 }
 
 /// In case 204, a rollback recreates slow pods. In case 170, the repair restarts an overloaded apiserver.
+/// In cases 1044 and 1642, that restart comes just before a waiting request times out.
 #[test]
 #[ignore = "slow"]
 fn repair_that_also_fails_requests_is_not_taken_for_the_cause() {
     let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/repairs");
-    for case in ["204..205", "170..171"] {
+    for case in ["204..205", "170..171", "1044..1045", "1642..1643"] {
         let arguments = ["verify", "--random", case, "--stories", "--out", directory, "--json=-"];
         let output = crate::program::anatomy(&arguments);
         let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");

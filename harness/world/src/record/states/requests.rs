@@ -11,7 +11,7 @@ use super::Run;
 use super::facts::{Fact, Id, OPEN, Otherwise, Period, sole};
 use super::links::{PHASES, REMOVALS};
 use super::objects::MESH;
-use super::processes::if_all;
+use super::processes::{EXITS, if_all};
 use super::steps::Party;
 use crate::base::topology::EDGE_BALANCER;
 use crate::record::telemetry::{DATABASE, FailureKind, Fate, Miss, POD_START, SAMPLE_GAP};
@@ -79,9 +79,9 @@ impl Run<'_> {
             _ if service == DATABASE => Vec::new(),
             _ if service == POD_START => {
                 let pods = self.facts.of(&PHASES, &format!("journey-{}", miss.journey), period);
-                pods.otherwise(|| self.api_down(("", &[]), period))
+                pods.otherwise(|| self.at_api(call))
             }
-            _ if is_api => self.api_down(("", &[]), period),
+            _ if is_api => self.at_api(call),
             (FailureKind::PolicyDrop, _) => self.dropped(call),
             (FailureKind::ClosedTargetPort, _) => self.closed_port(call),
             (FailureKind::PodWithoutRoutes, _) => self.facts.find(&no_routes, period, is_caller),
@@ -104,6 +104,21 @@ impl Run<'_> {
             _ if hop.is_none() && !scenario.has_mesh() => self.at_entry(period),
             _ => self.on_the_way(call),
         }
+    }
+
+    /// Returns why a user's request to the API failed.
+    fn at_api(&self, call: Call) -> Vec<Id> {
+        let (from, to) = call.period;
+        let mut causes = self.api_down(("", &[]), call.period);
+        if matches!(call.reason, FailureReason::Late | FailureReason::TimedOut) {
+            // An exit resets connections, so it explains a wait only if it lasts for most of it.
+            causes.retain(|id| {
+                let fact = &self.facts[*id];
+                let overlap = fact.end.min(to) - fact.start.max(from);
+                !EXITS.contains(&fact.kind) || 2.0 * overlap >= to - from
+            });
+        }
+        causes
     }
 
     /// Returns why a request failed after it had reached a pod.
