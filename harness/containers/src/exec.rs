@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use harness_env::Env;
 use harness_sim::Process;
-use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest};
+use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest, flush_terminal};
 use mini_apiserver::kubelet::engine::{Execution, Output};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
 
@@ -219,8 +218,7 @@ impl Pipes {
             return !is_open && !self.outputs.is_empty() && self.input.take().is_some();
         }
         let length = pipe.write(self.queue.as_slices().0).unwrap_or(0);
-        // A terminal passes its input on in real time, and this waits for that.
-        let _ = poll(&mut [PollFd::new(other, PollFlags::IN)], Some(&Timespec::default()));
+        flush_terminal(other.as_fd());
         self.queue.drain(..length);
         length > 0
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
@@ -27,6 +28,44 @@ pub(crate) fn resize_terminal(terminal: BorrowedFd<'_>, [ws_col, ws_row]: [u16; 
     let size = libc::winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: the request reads one `winsize`.
     unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
+}
+
+/// Waits until the kernel's worker thread has delivered pending data to this end of a terminal.
+///
+/// Linux offers no way to wait for a worker that has yet to start while earlier data is unread.
+pub fn flush_terminal(terminal: BorrowedFd<'_>) {
+    // `n_tty_poll` waits for the worker if there is nothing to read.
+    let _ = poll(&mut [PollFd::new(&terminal, PollFlags::IN)], Some(&Timespec::default()));
+    // The worker publishes data before it wakes readers. `FIONREAD` takes the lock that it holds for both.
+    let _ = rustix::io::ioctl_fionread(terminal);
+}
+
+/// How one end of a terminal answers reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TerminalMode {
+    Master,
+    /// A master that starts each read with a status byte.
+    Packets,
+    /// A slave that returns as soon as it has one byte.
+    Raw,
+    /// A slave that reads by line, or has another `VMIN`.
+    Buffered,
+}
+
+/// Fails with `EIO` after a hangup, and with another error if this is not a terminal.
+pub(crate) fn terminal_mode(terminal: BorrowedFd<'_>) -> Result<TerminalMode, Errno> {
+    const TIOCGPKT: libc::Ioctl = libc::_IOR::<libc::c_int>(b'T' as u32, 0x38);
+    // SAFETY: `termios` contains only numbers.
+    let mut settings: libc::termios = unsafe { std::mem::zeroed() };
+    // SAFETY: the call writes one `termios`.
+    check(unsafe { libc::tcgetattr(terminal.as_raw_fd(), &raw mut settings) })?;
+    let mut packets: libc::c_int = 0;
+    // SAFETY: the request writes one `int`.
+    if unsafe { libc::ioctl(terminal.as_raw_fd(), TIOCGPKT, &raw mut packets) } == 0 {
+        return Ok(if packets == 0 { TerminalMode::Master } else { TerminalMode::Packets });
+    }
+    let is_raw = settings.c_lflag & libc::ICANON == 0 && settings.c_cc[libc::VMIN] == 1;
+    Ok(if is_raw { TerminalMode::Raw } else { TerminalMode::Buffered })
 }
 
 fn open() -> Result<[OwnedFd; 2], Errno> {

@@ -80,6 +80,9 @@ impl Scheduler {
             let turn = Some(followed.turn.unwrap_or_else(|| self.next_turn()));
             self.threads[index].followed = Some(Followed { turn, ..followed });
             self.threads[index].interrupt(State::Blocked(status));
+            if self.has_terminals {
+                self.flush_terminals();
+            }
             return Ok(());
         }
         // We would not see the end of this call, so the thread has to make it again.
@@ -171,7 +174,7 @@ impl Scheduler {
         true
     }
 
-    /// Notes the effects of a call, and replaces its real inputs. Returns the wait of a thread that polls.
+    /// Notes the effects of a call, and replaces its real inputs. Returns the wait of a thread that has to pause.
     fn revise(
         &mut self,
         index: usize,
@@ -182,6 +185,10 @@ impl Scheduler {
         let mut is_fruitless = false;
         match call {
             _ if call.sends_signal() => self.note_sent_signal(index, call, arguments),
+            _ if call.sends() && self.has_terminals => {
+                self.flush_terminals();
+                return Some((Wait::Over(Reply::Continue), None));
+            }
             Call::statfs | Call::fstatfs if result == 0 => {
                 self.revise_space(index, call, arguments)
             }

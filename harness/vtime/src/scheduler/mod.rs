@@ -110,6 +110,8 @@ pub(crate) struct Scheduler {
     pub doubt: Option<&'static str>,
     /// Whether a thread has run at this moment.
     has_run: bool,
+    /// Whether the program has ever opened a pseudoterminal.
+    has_terminals: bool,
     pub signals: Signals,
     timers: Timers,
     /// The time limits of sockets, by their inodes.
@@ -159,6 +161,7 @@ impl Scheduler {
             preview: None,
             doubt: None,
             has_run: false,
+            has_terminals: false,
             signals: Signals::default(),
             timers: Timers::default(),
             time_limits: BTreeMap::new(),
@@ -310,6 +313,10 @@ impl Scheduler {
     }
 
     fn next_turn(&mut self) -> u64 {
+        // The turn that ends here may have typed Ctrl-C, or caused a hangup with `close`, which is not intercepted.
+        if self.has_terminals {
+            self.signals.disturb();
+        }
         self.turns += 1;
         self.turns
     }

@@ -52,7 +52,9 @@ impl Scheduler {
     ) -> Result<Effect, Errno> {
         let first = usize::from(call == Call::openat);
         let (address, flags) = (arguments[first], arguments[first + 1] as i32);
-        if !self.process(index).read_path(address).is_ok_and(|it| it == Path::new(ASSERTIONS.1)) {
+        let path = self.process(index).read_path(address).unwrap_or_default();
+        self.has_terminals |= path.ends_with("ptmx");
+        if path != Path::new(ASSERTIONS.1) {
             return self.file(index, call, arguments);
         }
         let report = match self.reports.entry(self.threads[index].pid) {

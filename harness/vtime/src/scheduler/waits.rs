@@ -138,7 +138,12 @@ impl Scheduler {
                 Ok(Reply::Return(0))
             }
             (Wait::Descriptors(wait), Cause::Ready) if wait.is_repeated() => {
-                return self.dispatch(index);
+                // A hangup fails the read that was waiting, whereas a new one would return 0.
+                if self.has_terminals && wait.is_hung_up() {
+                    Err(Errno::IO)
+                } else {
+                    return self.dispatch(index);
+                }
             }
             (Wait::Descriptors(wait), _) => self.end_descriptors(index, &wait, cause, left),
             (Wait::Sleep(None), Cause::Signal) => Err(RESTART_WITHOUT_HANDLER),

@@ -94,6 +94,27 @@ fn busy_threads_cannot_starve_one_that_sleeps_because_it_spins() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn terminal_delivers_data_and_signals_before_the_clock_advances() {
+    if !has_python() {
+        return;
+    }
+    for (case, expected) in [
+        ("line", r"2 b'a\n'"),
+        ("raw", "2 3000"),
+        ("output", "2 300"),
+        ("backlog", "1 (10, b'aba', b'bababab')"),
+        ("echo", r"2 b'a\r\n'"),
+        ("closed", "2 EIO"),
+        ("interrupt", "2 2"),
+        ("hangup", "2 1"),
+    ] {
+        let program = launch(&["python3", "-Wignore", &source("terminals.py"), case]);
+        assert_eq!(with_seed(program, 1), (vec![expected.to_owned()], true), "{case}");
+    }
+}
+
+#[test]
 fn spinning_goroutine_is_preempted_exactly() {
     let Some(program) = go() else { return };
     assert_eq!(repeated(|| launch(&[program, "spin"])).len(), 3);

@@ -17,6 +17,7 @@ mod readlink;
 mod rlimit;
 mod socket;
 mod sysinfo;
+mod terminal;
 mod timer;
 
 use std::os::fd::OwnedFd;

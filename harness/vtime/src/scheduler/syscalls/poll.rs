@@ -3,7 +3,7 @@
 //! We poll copies of the descriptors in the place of the thread, so no real time limit ever runs. For `poll` and
 //! `select` we also write the results. The kernel executes `epoll` when it would not wait, so we consume no event.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::{CONTINUE, Effect, MICROS, NANOS, SIGNAL_SET_SIZE};
 use crate::calls::Call;
-use crate::kernel::Reply;
+use crate::kernel::{Reply, terminal_mode};
 use crate::scheduler::Scheduler;
 use crate::scheduler::spins::EXPIRED;
 use crate::scheduler::thread::Wait;
@@ -87,6 +87,11 @@ impl Descriptors {
             left: None,
             blocked: None,
         }
+    }
+
+    /// Returns whether one of the descriptors is a terminal whose master was closed.
+    pub fn is_hung_up(&self) -> bool {
+        self.interests.iter().any(|it| terminal_mode(it.copy.as_fd()) == Err(Errno::IO))
     }
 
     pub fn is_repeated(&self) -> bool {

@@ -3,6 +3,7 @@
 //! The kernel executes a read when its descriptor is ready. A write that may not fit would block half done, so we
 //! execute that ourselves, piece by piece.
 
+use std::io::IsTerminal;
 use std::os::fd::OwnedFd;
 
 use rustix::event::{PollFd, PollFlags};
@@ -60,6 +61,9 @@ impl Scheduler {
             _ => 0,
         };
         let Ok(copy) = self.process(index).descriptor(number) else { return Ok(CONTINUE) };
+        if matches!(call, Call::read | Call::readv) && self.is_raw_terminal(index, &copy) {
+            return self.read_terminal(index, call, arguments, copy);
+        }
         let mode = fcntl_getfl(&copy)?;
         if mode.contains(OFlags::NONBLOCK)
             || flags & (libc::MSG_DONTWAIT | libc::MSG_ERRQUEUE | libc::MSG_OOB) != 0
@@ -121,6 +125,9 @@ impl Scheduler {
             self.note_write(&status);
             drop(copy);
             return self.file(index, call, arguments);
+        }
+        if self.has_terminals && copy.is_terminal() {
+            return Ok(Effect::Follow(None));
         }
         let flags = match call {
             Call::sendto => arguments[3] as i32,
