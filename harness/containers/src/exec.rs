@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use harness_env::Env;
 use harness_sim::Process;
-use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest, flush_terminal};
+use harness_vtime::{Child, Error, Event, Exit, Host, Launch, Rest, settle_terminal};
 use mini_apiserver::kubelet::engine::{Execution, Output};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{oneshot, watch};
@@ -218,7 +218,7 @@ impl Pipes {
             return !is_open && !self.outputs.is_empty() && self.input.take().is_some();
         }
         let length = pipe.write(self.queue.as_slices().0).unwrap_or(0);
-        flush_terminal(other.as_fd());
+        settle_terminal(other.as_fd());
         self.queue.drain(..length);
         length > 0
     }

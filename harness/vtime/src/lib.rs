@@ -70,9 +70,9 @@ pub use event::{Connection, Event};
 pub use exit::Exit;
 #[doc(hidden)]
 pub use exit::signal_name;
-#[doc(hidden)]
-pub use kernel::flush_terminal;
 pub use kernel::open_terminal;
+#[doc(hidden)]
+pub use kernel::settle_terminal;
 pub use launch::{Isolation, Launch};
 pub use points::{Points, Trap};
 pub use probe::probe;

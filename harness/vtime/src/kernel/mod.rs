@@ -33,7 +33,7 @@ pub(crate) use stub::{
     LIBRARY_ENTRIES, LIBRARY_ENTRY_SIZE, LOCKS_PER_CALL, STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub,
 };
 pub(crate) use terminal::{TerminalMode, resize_terminal, terminal_mode};
-pub use terminal::{flush_terminal, open_terminal};
+pub use terminal::{open_terminal, settle_terminal};
 pub(crate) use timer::{send_timer_signal, set_ticks};
 pub(crate) use trace::{Registers, Stop, Tracee};
 

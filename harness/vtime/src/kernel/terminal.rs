@@ -6,6 +6,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
+use rustix::termios::{LocalModes, SpecialCodeIndex, Winsize, tcgetattr, tcsetwinsize};
 
 use super::spawn::check;
 
@@ -25,15 +26,13 @@ pub(super) fn open_controlling() -> Result<[OwnedFd; 2], Errno> {
 
 /// Sets the columns and rows of a terminal. Its programs get `SIGWINCH` if they change.
 pub(crate) fn resize_terminal(terminal: BorrowedFd<'_>, [ws_col, ws_row]: [u16; 2]) {
-    let size = libc::winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: the request reads one `winsize`.
-    unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
+    let _ = tcsetwinsize(terminal, Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 });
 }
 
 /// Waits until the kernel's worker thread has delivered pending data to this end of a terminal.
 ///
-/// Linux offers no way to wait for a worker that has yet to start while earlier data is unread.
-pub fn flush_terminal(terminal: BorrowedFd<'_>) {
+/// If earlier data is still unread, this can return before the worker has started.
+pub fn settle_terminal(terminal: BorrowedFd<'_>) {
     // `n_tty_poll` waits for the worker if there is nothing to read.
     let _ = poll(&mut [PollFd::new(&terminal, PollFlags::IN)], Some(&Timespec::default()));
     // The worker publishes data before it wakes readers. `FIONREAD` takes the lock that it holds for both.
@@ -55,16 +54,14 @@ pub(crate) enum TerminalMode {
 /// Fails with `EIO` after a hangup, and with another error if this is not a terminal.
 pub(crate) fn terminal_mode(terminal: BorrowedFd<'_>) -> Result<TerminalMode, Errno> {
     const TIOCGPKT: libc::Ioctl = libc::_IOR::<libc::c_int>(b'T' as u32, 0x38);
-    // SAFETY: `termios` contains only numbers.
-    let mut settings: libc::termios = unsafe { std::mem::zeroed() };
-    // SAFETY: the call writes one `termios`.
-    check(unsafe { libc::tcgetattr(terminal.as_raw_fd(), &raw mut settings) })?;
+    let settings = tcgetattr(terminal)?;
     let mut packets: libc::c_int = 0;
     // SAFETY: the request writes one `int`.
     if unsafe { libc::ioctl(terminal.as_raw_fd(), TIOCGPKT, &raw mut packets) } == 0 {
         return Ok(if packets == 0 { TerminalMode::Master } else { TerminalMode::Packets });
     }
-    let is_raw = settings.c_lflag & libc::ICANON == 0 && settings.c_cc[libc::VMIN] == 1;
+    let is_raw = !settings.local_modes.contains(LocalModes::ICANON)
+        && settings.special_codes[SpecialCodeIndex::VMIN] == 1;
     Ok(if is_raw { TerminalMode::Raw } else { TerminalMode::Buffered })
 }
 

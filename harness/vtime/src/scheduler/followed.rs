@@ -81,7 +81,7 @@ impl Scheduler {
             self.threads[index].followed = Some(Followed { turn, ..followed });
             self.threads[index].interrupt(State::Blocked(status));
             if self.has_terminals {
-                self.flush_terminals();
+                self.settle_terminals();
             }
             return Ok(());
         }
@@ -186,7 +186,7 @@ impl Scheduler {
         match call {
             _ if call.sends_signal() => self.note_sent_signal(index, call, arguments),
             _ if call.sends() && self.has_terminals => {
-                self.flush_terminals();
+                self.settle_terminals();
                 return Some((Wait::Over(Reply::Continue), None));
             }
             Call::statfs | Call::fstatfs if result == 0 => {

@@ -99,6 +99,7 @@ fn terminal_delivers_data_and_signals_before_the_clock_advances() {
     if !has_python() {
         return;
     }
+    // Each line starts with the virtual second at which it was printed. The last two end with a signal number.
     for (case, expected) in [
         ("line", r"2 b'a\n'"),
         ("raw", "2 3000"),

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use super::read_write::read_iovecs;
 use super::{Descriptors, Effect};
 use crate::calls::Call;
-use crate::kernel::{Reply, TerminalMode, flush_terminal, terminal_mode};
+use crate::kernel::{Reply, TerminalMode, settle_terminal, terminal_mode};
 use crate::scheduler::Scheduler;
 use crate::scheduler::spins::PEEK;
 use crate::scheduler::thread::Wait;
@@ -23,7 +23,7 @@ const READ_MAX: u64 = 4095;
 
 impl Scheduler {
     /// Waits until Linux has delivered the data written to the program's terminals.
-    pub(in crate::scheduler) fn flush_terminals(&self) {
+    pub(in crate::scheduler) fn settle_terminals(&self) {
         // Linux cannot return the master of a slave, and keeping a copy open would prevent the hangup.
         let mut ends: Vec<OwnedFd> = (self.processes.values())
             .flat_map(|it| it.descriptors().filter_map(|number| it.descriptor(number).ok()))
@@ -33,7 +33,7 @@ impl Scheduler {
         ends.sort_by_cached_key(|it| {
             matches!(terminal_mode(it.as_fd()), Ok(TerminalMode::Master | TerminalMode::Packets))
         });
-        ends.iter().for_each(|it| flush_terminal(it.as_fd()));
+        ends.iter().for_each(|it| settle_terminal(it.as_fd()));
     }
 
     /// Returns whether `fd` is a terminal whose reads simply return the available bytes.
