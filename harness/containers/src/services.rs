@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use harness_env::{Env, Lock};
 use harness_sim::World;
 use harness_vtime::{Directory, Record};
+use mini_apiserver::Version;
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client, Identity};
@@ -107,7 +108,9 @@ impl Services {
 
     pub async fn follow(&self, env: Env, apiserver: SocketAddr) {
         let user = Identity::User("system:kube-proxy".to_owned());
-        let (client, tasks) = (Client::new(&env, "kube-proxy", apiserver, user), env.tasks());
+        let client =
+            Client::new(&env, "kube-proxy", apiserver, user).for_release(&env, Version::V1_35);
+        let tasks = env.tasks();
         let paths =
             ["/api/v1/services", "/apis/discovery.k8s.io/v1/endpointslices", "/api/v1/pods"];
         let [services, slices, pods] =

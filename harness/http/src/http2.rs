@@ -1,6 +1,6 @@
 //! A client with one HTTP/2 connection, like Go's `net/http` with a server that speaks HTTP/2.
 //!
-//! If the connection ends, the requests that it has sent fail. The client sends no pings, so a connection that
+//! If the connection ends, the requests that it has sent fail. Without a health check, a connection that
 //! loses its packets stays in use until TCP gives up or the program closes it.
 
 use std::error::Error;
@@ -17,13 +17,23 @@ use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 
 use crate::{Http2Limits, dial};
 
 /// The attempts of a request: a GOAWAY rejects the first, hyper notices the GOAWAY at the second, and the third
 /// uses a new connection.
 const ATTEMPTS_MAX: u32 = 3;
+
+/// Detects a dead connection with pings, like `ReadIdleTimeout` and `PingTimeout` in Go's HTTP/2 transport.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct HealthCheck {
+    /// The client sends a ping after receiving nothing for this long.
+    pub read_idle: Duration,
+    /// It closes the connection if the ping stays unanswered for this long.
+    pub ping_timeout: Duration,
+}
 
 /// An HTTP/2 connection to one server, opened on demand. Clones share it; dropping the last clone closes it.
 #[derive(Clone)]
@@ -32,6 +42,7 @@ pub struct SharedConnection(Arc<Shared>);
 struct Shared {
     env: Env,
     server: SocketAddr,
+    health_check: Option<HealthCheck>,
     /// The sender of the newest connection.
     sender: Lock<Option<SendRequest<Full<Bytes>>>>,
     /// The tasks that own the sockets. After a GOAWAY, a connection stays open until its responses end.
@@ -43,9 +54,26 @@ struct Shared {
 impl SharedConnection {
     /// Returns a connection to `server` that is not open yet.
     pub fn new(env: &Env, server: SocketAddr) -> Self {
+        SharedConnection::with_health_check(env, server, None)
+    }
+
+    /// Like [`SharedConnection::new`], with an optional health check.
+    #[doc(hidden)]
+    pub fn with_health_check(
+        env: &Env,
+        server: SocketAddr,
+        health_check: Option<HealthCheck>,
+    ) -> Self {
         let (sender, connecting) = Default::default();
         let tasks = Lock::new(env.tasks());
-        SharedConnection(Arc::new(Shared { env: env.clone(), server, sender, tasks, connecting }))
+        SharedConnection(Arc::new(Shared {
+            env: env.clone(),
+            server,
+            health_check,
+            sender,
+            tasks,
+            connecting,
+        }))
     }
 
     /// Sends a request and returns when the head of its response arrives. Connects if no connection accepts
@@ -78,7 +106,7 @@ impl SharedConnection {
     }
 
     async fn sender(&self) -> io::Result<SendRequest<Full<Bytes>>> {
-        let Shared { env, server, sender, tasks, connecting } = &*self.0;
+        let Shared { env, server, health_check, sender, tasks, connecting } = &*self.0;
         let _connecting = connecting.lock().await;
         if let Some(open) = sender.lock().as_ref().filter(|it| !it.is_closed()) {
             return Ok(open.clone());
@@ -87,6 +115,13 @@ impl SharedConnection {
         let executor = tasks.lock().executor();
         let mut builder = Builder::new(executor.clone());
         Http2Limits::HTTP.apply_to_client(&mut builder);
+        if let Some(check) = health_check {
+            builder
+                .timer(TokioTimer::new())
+                .keep_alive_interval(check.read_idle)
+                .keep_alive_timeout(check.ping_timeout)
+                .keep_alive_while_idle(true);
+        }
         let (open, driver) = builder.handshake(stream).await.map_err(io::Error::other)?;
         // The requests report the same error.
         tasks.lock().spawn(driver.map(drop));

@@ -12,6 +12,8 @@ mod serve;
 mod stall;
 
 pub use dial::dial;
+#[doc(hidden)]
+pub use http2::HealthCheck;
 pub use http2::SharedConnection;
 #[doc(hidden)]
 pub use http2_limits::Http2Limits;

@@ -88,7 +88,9 @@ async fn run_controllers(
     let client = |name: &str| {
         let user = Identity::User("system:kube-controller-manager".to_string());
         let name = format!("kube-controller-manager/{name}");
-        Client::new(&env, &name, config.server, user).with_rate_limit(qps, burst)
+        Client::new(&env, &name, config.server, user)
+            .for_release(&env, config.version)
+            .with_rate_limit(qps, burst)
     };
     let elector = Elector::new(
         &env,

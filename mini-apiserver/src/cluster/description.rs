@@ -196,7 +196,7 @@ impl Description {
         Program::new("kube-controller-manager", move |env| {
             let settings = settings.clone();
             async move {
-                let client = |_: &str| client(&env, "kube-controller-manager", address);
+                let client = |_: &str| client(&env, "kube-controller-manager", address, release);
                 if release < Version::V1_35 {
                     legacy::controllers::run(&env, release, client).await;
                 } else {
@@ -215,7 +215,7 @@ impl Description {
     pub fn scheduler_program(&self) -> Program {
         let (address, release) = (self.address, self.apiserver.version);
         Program::new("kube-scheduler", move |env| async move {
-            let client = client(&env, "kube-scheduler", address);
+            let client = client(&env, "kube-scheduler", address, release);
             scheduler::run_alone_release(env, client, release).await;
             Ok(())
         })
@@ -257,8 +257,9 @@ impl Description {
     }
 }
 
-fn client(env: &Env, name: &str, server: SocketAddr) -> Client {
+fn client(env: &Env, name: &str, server: SocketAddr, release: Version) -> Client {
     Client::new(env, name, server, Identity::User(format!("system:{name}")))
+        .for_release(env, release)
 }
 
 /// A program of a cluster. It can be started any number of times.

@@ -53,6 +53,7 @@ async fn run_scheduler(env: Env, config: Config, version: Version) -> Result<(),
     let client = |name: &str| {
         let user = Identity::User("system:kube-scheduler".to_string());
         Client::new(&env, &format!("kube-scheduler/{name}"), config.server, user)
+            .for_release(&env, version)
             .with_rate_limit(QPS, BURST)
     };
     let elector = Elector::new(

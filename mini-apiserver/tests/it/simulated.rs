@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::{Config, MachineSpec, Process, Report, World};
+use mini_apiserver::Version;
 use mini_apiserver::rest_client::{Client, EventType, Identity, WatchStream};
 use serde_json::json;
 
@@ -108,6 +109,73 @@ fn watch_ends_when_another_request_of_the_client_times_out_in_tcp() {
         world.power_off("master");
         assert_eq!(node.exited().await, harness_sim::Exit::Returned(Ok(())));
         assert!((980.0..1010.0).contains(&world.now().as_secs_f64()), "{:?}", world.now());
+    });
+}
+
+/// Runs `test` with a client of `release`, once the apiserver has a ConfigMap.
+fn with_client<F>(release: Version, test: fn(World, Client) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let machines = ["etcd", "master", "node"].map(MachineSpec::new);
+    let config = machines.into_iter().fold(Config::new(1), Config::machine);
+    harness_sim::run(config, move |world| async move {
+        let _programs = (start_etcd(&world), start_apiserver(&world));
+        let server = SocketAddr::new(world.ip("master"), 8080);
+        let node = world.start("node", "client", move |env| async move {
+            let user = Identity::User("tester".into());
+            let client = Client::new(&env, "tester", server, user).for_release(&env, release);
+            create(&client, "first").await;
+            test(world, client).await;
+            Ok(())
+        });
+        assert_eq!(node.exited().await, harness_sim::Exit::Returned(Ok(())));
+    });
+}
+
+async fn watch_maps(client: &Client) -> WatchStream {
+    let mut watch = client.watch(&format!("{MAPS}?watch=true")).await.expect("a watch");
+    assert_eq!(next(&mut watch).await, Some((EventType::Added, "first".into())));
+    watch
+}
+
+async fn is_silent_for(watch: &mut WatchStream, seconds: u64) -> bool {
+    tokio::time::timeout(Duration::from_secs(seconds), watch.next()).await.is_err()
+}
+
+#[test]
+fn health_check_ends_a_dead_watch_after_45_seconds_and_keeps_a_quiet_one() {
+    with_client(Version::V1_35, |world, client| async move {
+        let mut watch = watch_maps(&client).await;
+        assert!(is_silent_for(&mut watch, 200).await);
+        client.list(MAPS).await.expect("a list");
+        world.power_off("master");
+        assert!(is_silent_for(&mut watch, 44).await);
+        assert!(!is_silent_for(&mut watch, 2).await);
+    });
+}
+
+#[test]
+fn client_of_2017_stays_on_a_dead_watch() {
+    with_client(Version::V1_7, |world, client| async move {
+        let mut watch = watch_maps(&client).await;
+        world.power_off("master");
+        assert!(is_silent_for(&mut watch, 200).await);
+    });
+}
+
+#[test]
+fn watches_beyond_the_stream_limit_use_another_connection() {
+    with_client(Version::V1_35, |_, client| async move {
+        let mut watches = Vec::new();
+        for _ in 0..300 {
+            let watch = tokio::time::timeout(Duration::from_secs(1), watch_maps(&client)).await;
+            watches.push(watch.expect("a free stream"));
+        }
+        create(&client, "second").await;
+        for watch in &mut watches {
+            assert_eq!(next(watch).await, Some((EventType::Added, "second".into())));
+        }
     });
 }
 

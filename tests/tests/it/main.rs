@@ -3,6 +3,7 @@
 
 mod bank_machines;
 mod current_release;
+mod dead_connections;
 mod end_of_faults;
 mod engines_agree;
 mod env_settings;

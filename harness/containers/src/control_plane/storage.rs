@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Env;
+use mini_apiserver::Version;
 use mini_apiserver::rest_client::accessors::{self, text};
 use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client, Error, Identity, ignore_not_found};
@@ -25,7 +26,8 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Creates the default StorageClass, and then serves claims until it is dropped.
 pub async fn run(env: Env, server: SocketAddr) -> Result<(), String> {
     let user = Identity::User("system:volume-driver".to_owned());
-    let (client, tasks) = (Client::new(&env, "volume-driver", server, user), env.tasks());
+    let client = Client::new(&env, "volume-driver", server, user).for_release(&env, Version::V1_35);
+    let tasks = env.tasks();
     let class = json!({
         "metadata": {
             "name": "standard",

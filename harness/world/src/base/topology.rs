@@ -6,7 +6,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 use harness_sim::MachineSpec;
+use mini_apiserver::Version;
 
+use super::api_endpoint::ApiEndpoint;
 use harness_scenario::platform::Nodes;
 use harness_scenario::{Scenario, Settings};
 
@@ -114,6 +116,7 @@ pub struct Topology {
     /// The capacity of the workers, and the number of spare ones at the end of `workers`.
     pub nodes: Option<Nodes>,
     has_database: bool,
+    pub(crate) release: Version,
 }
 
 /// Checks that `workers` have enough addresses for `pods`.
@@ -167,7 +170,13 @@ impl Topology {
             office: outside("office", 7),
             nodes,
             has_database: scenario.has_database(),
+            // A run rejects an unknown release before it starts any client.
+            release: scenario.version(settings, "kubernetes").parse().unwrap_or(Version::V1_35),
         }
+    }
+
+    pub(crate) fn api_endpoint(&self) -> ApiEndpoint {
+        ApiEndpoint { address: self.api(), release: self.release }
     }
 
     pub(crate) fn worker_cores(&self) -> usize {

@@ -35,10 +35,10 @@ struct Cloud {
 
 /// Starts the repair and the autoscaler, as far as `nodes` has them.
 pub(crate) fn start(world: World, topology: &Topology, workers: &Arc<Workers>, nodes: &Nodes) {
-    let (server, workers, nodes) = (topology.api(), workers.clone(), nodes.clone());
+    let (server, workers, nodes) = (topology.api_endpoint(), workers.clone(), nodes.clone());
     world.start(&topology.office.name, "cloud", move |env| async move {
         let user = Identity::User("system:serviceaccount:kube-system:cloud".to_owned());
-        let api = Client::new(&env, "cloud", server, user).with_timeout(SCAN);
+        let api = server.client(&env, "cloud", user).with_timeout(SCAN);
         let cloud = Cloud { world, api, workers, nodes };
         tokio::join!(cloud.repair(&env), cloud.scale_up());
         Ok(())
@@ -47,10 +47,10 @@ pub(crate) fn start(world: World, topology: &Topology, workers: &Arc<Workers>, n
 
 /// Starts the horizontal pod autoscaler.
 pub(crate) fn start_pod_autoscaler(world: World, topology: &Topology, workers: &Arc<Workers>) {
-    let (server, workers) = (topology.api(), workers.clone());
+    let (server, workers) = (topology.api_endpoint(), workers.clone());
     world.start(&topology.office.name, "autoscaler", move |env| async move {
         let user = Identity::User("system:kube-controller-manager".to_owned());
-        let api = Client::new(&env, "horizontal-pod-autoscaler", server, user).with_timeout(SCAN);
+        let api = server.client(&env, "horizontal-pod-autoscaler", user).with_timeout(SCAN);
         match autoscaler::run(env, api, |pod| workers.usage(pod)).await {}
     });
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use harness_env::{Env, Lock};
 use harness_sim::World;
+use mini_apiserver::rest_client::Identity;
 use mini_apiserver::rest_client::accessors::{self, items};
 use mini_apiserver::rest_client::informer::{Change, Informer, Store};
-use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -108,8 +108,8 @@ impl Nodes {
     async fn follow(self: Arc<Self>, env: Env, topology: Arc<Topology>) -> Result<(), String> {
         let user =
             Identity::User("system:serviceaccount:kube-system:service-controller".to_owned());
-        let (client, tasks) =
-            (Client::new(&env, "service-controller", topology.api(), user), env.tasks());
+        let client = topology.api_endpoint().client(&env, "service-controller", user);
+        let tasks = env.tasks();
         let informer = Informer::start_lean(&env, &tasks, &client, "/api/v1/nodes");
         let nodes = self.clone();
         informer.subscribe(move |change| {

@@ -22,6 +22,7 @@ impl Leases {
         let leases = Leases::default();
         let servers = Vec::from_iter(topology.masters.iter().map(|it| it.port(port::APISERVER)));
         let stores = leases.0.clone();
+        let release = topology.release;
         world.start(&topology.office.name, "leases", move |env| async move {
             let tasks = env.tasks();
             let follow = |(n, server)| {
@@ -30,7 +31,8 @@ impl Leases {
                     &format!("leases-{n}"),
                     server,
                     Identity::User("chance".to_owned()),
-                );
+                )
+                .for_release(&env, release);
                 Informer::start(&env, &tasks, &client, "/apis/coordination.k8s.io/v1/leases").store
             };
             *stores.lock() = servers.into_iter().enumerate().map(follow).collect();

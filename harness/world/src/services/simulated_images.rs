@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::try_join;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
+use mini_apiserver::Version;
 use mini_apiserver::kubelet::Sandbox;
 
 use super::generated_objects::{Application, BANK, MESH};
@@ -23,6 +24,7 @@ use super::pods::registry::Registry;
 use super::pods::webhook::Webhooks;
 use super::pods::{dns, template};
 use super::service::{self, ServiceConfig};
+use crate::base::api_endpoint::ApiEndpoint;
 use crate::base::topology::{Topology, Worker, port};
 use harness_scenario::platform::{Profile, Role};
 use harness_scenario::{Scenario, Workload};
@@ -51,6 +53,7 @@ pub const KEEPALIVE: Duration = Duration::from_secs(30);
 pub struct Images {
     /// The address of the apiservers for pods.
     pub apiserver: SocketAddr,
+    release: Version,
     database: SocketAddr,
     applications: Arc<Vec<Application>>,
     pub(crate) workload: Arc<Workload>,
@@ -96,6 +99,7 @@ impl Images {
             scenario: scenario.clone(),
             registry: Registry::default(),
             apiserver: topology.api(),
+            release: topology.release,
             database: topology.database.port(port::WEB),
             applications: applications.clone(),
             workload: Arc::new(scenario.workload.clone()),
@@ -166,8 +170,9 @@ impl Images {
         namespace: &str,
     ) -> RoleProgram {
         let config = self.service_config(worker, service, port);
-        let (server, namespace, webhooks) =
-            (self.apiserver, namespace.to_owned(), self.webhooks.clone());
+        let server = ApiEndpoint { address: self.apiserver, release: self.release };
+        let namespace = namespace.to_owned();
+        let webhooks = self.webhooks.clone();
         Box::new(move |container| {
             let api = Api::start(&container, server, namespace);
             let routes = container.routes.clone().filter(|it| it.is_route_source(&config.name));

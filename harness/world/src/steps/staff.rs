@@ -84,6 +84,8 @@ pub struct ClusterStaff {
     env: Env,
     context: StaffContext,
     api: Client,
+    /// The client for a rule's watches, which outlive a `kubectl` command.
+    watcher: Client,
     /// The number of the step that it executes.
     step: OnceLock<usize>,
 }
@@ -94,7 +96,8 @@ impl ClusterStaff {
         let user = Identity::User(name.to_owned());
         let api = Client::new(&env, "kubectl", context.topology.api(), user)
             .with_timeout(KUBECTL_TIMEOUT);
-        ClusterStaff { env, context, api, step: OnceLock::new() }
+        let watcher = api.clone().for_release(&env, context.topology.release);
+        ClusterStaff { env, context, api, watcher, step: OnceLock::new() }
     }
 
     /// Records that its step is about to change the object at a path.
@@ -119,7 +122,7 @@ impl runner::Staff for ClusterStaff {
     }
 
     fn api(&self) -> Option<&Client> {
-        Some(&self.api)
+        Some(&self.watcher)
     }
 
     async fn observe(&self, symptom: Symptom) -> Vec<Evidence> {

@@ -195,7 +195,9 @@ async fn run_kubelet(
     let connection = SharedConnection::new(&env, config.server);
     let (qps, burst) = if version >= Version::V1_35 { RATE } else { RATE_OF_1_7 };
     let has_custom_limit = limit.qps.is_some() || limit.burst.is_some();
-    let unlimited = Client::new(&env, &name, config.server, user).with_http2(connection.clone());
+    let unlimited = Client::new(&env, &name, config.server, user)
+        .with_http2(connection.clone())
+        .for_release(&env, version);
     let client = unlimited.with_rate_limit(limit.qps.unwrap_or(qps), limit.burst.unwrap_or(burst));
     let exempts_heartbeats = has_custom_limit && version >= Version::V1_8;
     let kubelet = Arc::new(Node {

@@ -6,7 +6,8 @@
 //!
 //! Until 1.10.2, a heartbeat on a dead connection waits until TCP gives up, after 15 minutes: 1.7 has
 //! no timeout, and 1.8 has one but sends the next request on the same HTTP/2 connection. Later
-//! kubelets close all their connections after the second failure (kubernetes#63492).
+//! kubelets close all their connections after the second failure (kubernetes#63492). 1.35 leaves that
+//! to the HTTP/2 health check.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,8 +42,8 @@ pub(super) async fn run(node: Arc<Node>, config: Config) {
         pause = (pause * 2).min(REGISTER_BACKOFF_MAX);
     }
     tracing::info!(kind = "node.registered", node = %node.name, "{} is registered", node.name);
-    let closes_dead_connections = node.version >= Version::V1_10;
-    let client = match closes_dead_connections {
+    let closes_dead_connections = node.version == Version::V1_10;
+    let client = match node.version >= Version::V1_10 {
         true => node.heartbeat_client.with_timeout(TIMEOUT),
         false => node.heartbeat_client.clone(),
     };

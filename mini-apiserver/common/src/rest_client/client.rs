@@ -8,7 +8,7 @@ use apimachinery::json_text;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
-use harness_http::{Connection, Pool, SharedConnection, dial};
+use harness_http::{Pool, SharedConnection, dial};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 
 use super::error::Error;
 use super::limiter::Limiter;
+use super::transport::{Http2Pool, Reservation, Transport};
 use super::watch::WatchStream;
+use crate::version::Version;
 
 /// Limit on opening a connection: client-go's dialer of 1.7 (`transport/cache.go`).
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,13 +40,6 @@ pub enum Identity {
         /// The token, as mounted into the pod.
         token: String,
     },
-}
-
-/// The connections of a client.
-#[derive(Clone)]
-enum Transport {
-    Http1(Pool),
-    Http2(SharedConnection),
 }
 
 /// A client of the apiserver. Clones share connections and rate limit.
@@ -114,6 +109,18 @@ impl Client {
     #[must_use]
     pub fn with_http2(&self, connection: SharedConnection) -> Client {
         Client { transport: Transport::Http2(connection), ..self.clone() }
+    }
+
+    /// Returns this client with the transport that client-go has in a release. In 1.35 that is a
+    /// separate HTTP/2 connection, which the client closes after 45 s of silence. Older releases keep
+    /// their transport.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_release(mut self, env: &Env, release: Version) -> Client {
+        if release >= Version::V1_35 {
+            self.transport = Transport::HealthChecked(Arc::new(Http2Pool::new(env, self.server)));
+        }
+        self
     }
 
     /// Returns the client's name.
@@ -288,14 +295,17 @@ impl Client {
         method: &Method,
         path: &str,
         body: Option<(&'static str, Bytes)>,
-    ) -> Result<(Response<Incoming>, Option<Connection>), Error> {
+    ) -> Result<(Response<Incoming>, Option<Reservation>), Error> {
         self.take_token().await;
         let pool = match &self.transport {
             Transport::Http1(pool) => pool,
             Transport::Http2(connection) => {
-                let request = self.build(method, &format!("http://{}{path}", self.server), body)?;
-                let response = connection.send(request, DIAL_TIMEOUT).await?;
-                return Ok((response.map_err(|error| Error::from_hyper(&error))?, None));
+                return Ok((self.exchange_http2(connection, method, path, body).await?, None));
+            }
+            Transport::HealthChecked(pool) => {
+                let stream = pool.reserve();
+                let response = self.exchange_http2(&stream, method, path, body).await?;
+                return Ok((response, Some(Reservation::Stream(stream))));
             }
         };
         let mut connection = match pool.take_idle(self.server).await {
@@ -305,7 +315,7 @@ impl Client {
         loop {
             let request = self.build(method, path, body.clone())?;
             match connection.sender.try_send_request(request).await {
-                Ok(response) => return Ok((response, Some(connection))),
+                Ok(response) => return Ok((response, Some(Reservation::Connection(connection)))),
                 Err(mut failure) => {
                     let unsent = failure.take_message().is_some();
                     if !(connection.is_reused() && (unsent || *method == Method::GET)) {
@@ -315,6 +325,17 @@ impl Client {
                 }
             }
         }
+    }
+
+    async fn exchange_http2(
+        &self,
+        connection: &SharedConnection,
+        method: &Method,
+        path: &str,
+        body: Option<(&'static str, Bytes)>,
+    ) -> Result<Response<Incoming>, Error> {
+        let request = self.build(method, &format!("http://{}{path}", self.server), body)?;
+        connection.send(request, DIAL_TIMEOUT).await?.map_err(|error| Error::from_hyper(&error))
     }
 
     fn build(
@@ -361,7 +382,7 @@ impl Client {
 /// Reads a response completely and returns its connection to the pool.
 async fn read_response(
     response: Response<Incoming>,
-    connection: Option<Connection>,
+    connection: Option<Reservation>,
 ) -> Result<Bytes, Error> {
     let status = response.status();
     let retry_after = response

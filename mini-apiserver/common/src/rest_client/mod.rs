@@ -3,8 +3,9 @@
 //! Objects are plain JSON values, because the wire format is where the releases of Kubernetes
 //! differ; [`accessors`] reads their fields.
 //!
-//! A client speaks HTTP/1.1 by default. Kubelets use [`Client::with_http2`], because they reach the
-//! apiservers through a load balancer: there, one lost connection must stop all their requests.
+//! A client speaks HTTP/1.1 by default. The components of 1.35 use HTTP/2 with client-go's health check.
+//! Older kubelets use [`Client::with_http2`], because they reach the apiservers through a load
+//! balancer: there, one lost connection must stop all their requests.
 
 pub mod accessors;
 mod client;
@@ -16,6 +17,7 @@ pub mod reflector;
 mod shared;
 mod store;
 pub mod throttle;
+mod transport;
 pub mod watch;
 
 #[cfg(test)]

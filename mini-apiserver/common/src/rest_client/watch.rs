@@ -2,13 +2,13 @@
 
 use apimachinery::json_text;
 use bytes::Bytes;
-use harness_http::Connection;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::Value;
 
 use super::error::Error;
 use super::lines::Lines;
+use super::transport::Reservation;
 
 /// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,12 +27,12 @@ pub enum EventType {
 pub struct WatchStream {
     path: String,
     lines: Lines,
-    /// The body and its connection of HTTP/1.1; `None` after the end of the stream.
-    source: Option<(Incoming, Option<Connection>)>,
+    /// The body and its pooled connection; `None` after the end of the stream.
+    source: Option<(Incoming, Option<Reservation>)>,
 }
 
 impl WatchStream {
-    pub(crate) fn new(path: String, body: Incoming, connection: Option<Connection>) -> Self {
+    pub(super) fn new(path: String, body: Incoming, connection: Option<Reservation>) -> Self {
         WatchStream { path, lines: Lines::default(), source: Some((body, connection)) }
     }
 

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 use mini_apiserver_common::rest_client::{Client, Identity};
+use mini_apiserver_common::version::Version;
 
 use super::selection::{Controller, Controllers};
 use defaults::Template;
@@ -82,6 +83,7 @@ pub fn limited_client(env: &Env, server: SocketAddr, name: &str) -> Client {
     };
     let user = Identity::User("system:kube-controller-manager".to_string());
     Client::new(env, &format!("kube-controller-manager/{name}"), server, user)
+        .for_release(env, Version::V1_35)
         .with_rate_limit(QPS * f64::from(factor), BURST * factor)
 }
 

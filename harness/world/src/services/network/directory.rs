@@ -1,7 +1,7 @@
 //! What all workers know about a scenario's services.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::{Arc, Once};
 
 use harness_env::Lock;
@@ -19,6 +19,7 @@ use super::pod_index::PodIndex;
 use super::policy::workload_labels;
 use super::routes::Ports;
 use super::streams::Streams;
+use crate::base::api_endpoint::ApiEndpoint;
 use crate::base::topology::{Topology, port};
 use crate::services::pods::mechanisms::Mechanisms;
 use crate::services::pods::occupants::Occupants;
@@ -73,7 +74,7 @@ pub struct Directory {
     /// The ports of the last pod of each service at each address.
     pub(super) ports: Lock<BTreeMap<(IpAddr, String), Ports>>,
     pub(super) nodes: Vec<IpAddr>,
-    pub(super) api: SocketAddr,
+    pub(super) api: ApiEndpoint,
     pub(super) mechanisms: Mechanisms,
     pub(super) pods: Arc<PodIndex>,
     pub(super) streams: Streams,
@@ -96,7 +97,7 @@ impl Directory {
             workloads: workload_labels(&objects),
             ports: Lock::default(),
             nodes,
-            api: topology.api(),
+            api: topology.api_endpoint(),
             mechanisms,
             pods: Arc::default(),
             streams: Streams::of(scenario, topology),

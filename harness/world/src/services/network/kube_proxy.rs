@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use harness_env::Env;
 use harness_sim::World;
+use mini_apiserver::rest_client::Identity;
 use mini_apiserver::rest_client::informer::{Informer, Store};
-use mini_apiserver::rest_client::{Client, Identity};
 use tokio::time::Instant;
 
 use super::endpoints::Table;
@@ -38,8 +38,8 @@ impl Routes {
         let (boot, mechanisms) = (world.boot(&env.identity().machine), self.directory.mechanisms);
         self.tables.lock().endpoints.take_if(|(known, _)| *known != boot);
         let user = Identity::User("system:kube-proxy".to_owned());
-        let (client, tasks) =
-            (Client::new(&env, KUBE_PROXY, self.directory.api, user), env.tasks());
+        let client = self.directory.api.client(&env, KUBE_PROXY, user);
+        let tasks = env.tasks();
         let watch = |path: &'static str| {
             let informer = Informer::start_lean(&env, &tasks, &client, path);
             async move {

@@ -3,16 +3,17 @@
 //! All workers share one index, because a pod watch on every worker would cost more than the rest of the run.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use harness_env::{Env, Lock};
+use mini_apiserver::rest_client::Identity;
 use mini_apiserver::rest_client::accessors::{self, text};
 use mini_apiserver::rest_client::informer::{Change, Informer, Store};
-use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
 
 use super::policy::End;
+use crate::base::api_endpoint::ApiEndpoint;
 
 #[derive(Default)]
 pub struct PodIndex {
@@ -23,9 +24,10 @@ pub struct PodIndex {
 }
 
 impl PodIndex {
-    pub async fn follow(self: Arc<Self>, env: Env, api: SocketAddr) -> Result<(), String> {
+    pub async fn follow(self: Arc<Self>, env: Env, api: ApiEndpoint) -> Result<(), String> {
         let user = Identity::User("system:kube-controller-manager".to_owned());
-        let (client, tasks) = (Client::new(&env, "network-plugin", api, user), env.tasks());
+        let client = api.client(&env, "network-plugin", user);
+        let tasks = env.tasks();
         let [namespaces, pods] = ["/api/v1/namespaces", "/api/v1/pods"]
             .map(|path| Informer::start_lean(&env, &tasks, &client, path));
         let index = self.clone();

@@ -1,6 +1,5 @@
 //! The requests of a pod to the apiservers.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::container::Container;
+use crate::base::api_endpoint::ApiEndpoint;
 
 /// The timeout of the apiserver, which the client has too.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,11 +30,11 @@ pub struct Api {
 
 impl Api {
     /// Starts the requests that the profile of a container asks for.
-    pub fn start(container: &Arc<Container>, server: SocketAddr, namespace: String) -> Self {
+    pub fn start(container: &Arc<Container>, server: ApiEndpoint, namespace: String) -> Self {
         let (env, profile) = (&container.env, &container.profile);
         let user =
             Identity::User(format!("system:serviceaccount:{namespace}:{}", container.service));
-        let client = Client::new(env, &container.service, server, user).with_timeout(TIMEOUT);
+        let client = server.client(env, &container.service, user).with_timeout(TIMEOUT);
         let api = Api { client, namespace };
         if profile.api_grace.is_some() {
             container.spawn(api.clone().check(container.clone()));
