@@ -112,11 +112,12 @@ fn assert_layered(module: &str, prefix: &str) {
     }
 }
 
-/// Returns the features of each dependency of a package that is built alone, as by `cargo install`.
-fn features(package: &str) -> BTreeMap<String, BTreeSet<String>> {
+/// Returns the features of each package that `cargo tree` selects with these options. Compiles nothing.
+fn features(options: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut tree = std::process::Command::new(env!("CARGO"));
-    tree.current_dir(root()).args(["tree", "--offline", "--edges", "no-dev", "--prefix", "none"]);
-    let output = tree.args(["--format", "{p}|{f}|", "--package", package]).output().expect("cargo");
+    tree.current_dir(root()).args(["tree", "--offline", "--prefix", "none"]);
+    let output =
+        tree.args(["--format", "{p}|{f}|"]).args(options.split(' ')).output().expect("cargo");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut all = BTreeMap::<_, BTreeSet<_>>::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
@@ -132,11 +133,54 @@ fn the_four_programs_have_the_same_features() {
     let programs = ["anatomy-lab", "mini-apiserver", "mini-etcd", "mini-mesh"];
     let mut first = BTreeMap::new();
     for program in programs {
-        for (package, own) in features(program) {
+        for (package, own) in features(&format!("--edges no-dev --package {program}")) {
             let (other, theirs) = first.entry(package.clone()).or_insert((program, own.clone()));
             assert!(
                 own.is_subset(theirs),
                 "{package} has {own:?} in {program}, but {theirs:?} in {other}; see harness/features"
+            );
+        }
+    }
+}
+
+/// One differing feature recompiles every crate above it.
+#[test]
+fn readme_commands_and_package_tests_share_one_build() {
+    // The libraries gain their adapters in tests, and only the command line is above these crates.
+    const MAY_DIFFER: [&str; 4] = ["anatomy", "anatomy-cluster", "console", "test-features"];
+    const TESTED_ALONE: [&str; 12] = [
+        "anatomy",
+        "anatomy-cluster",
+        "anatomy-lab",
+        "anatomy-tests",
+        "example-operators",
+        "harness-explore",
+        "harness-sim",
+        "harness-vtime",
+        "harness-world",
+        "mini-apiserver",
+        "mini-etcd",
+        "reproductions",
+    ];
+    let workspace = features("--workspace");
+    let run = features("--edges no-dev");
+    let mut commands = BTreeMap::from([("run".to_owned(), run.clone())]);
+    for package in TESTED_ALONE {
+        commands.insert(format!("test -p {package}"), features(&format!("--package {package}")));
+    }
+    for (command, packages) in commands {
+        for (package, own) in packages {
+            let name = package.split(' ').next().unwrap_or_default();
+            let Some(built) = run.get(&package).filter(|_| !MAY_DIFFER.contains(&name)) else {
+                continue;
+            };
+            // A test's macros can add a variant of a crate that `cargo run` does not build.
+            let reused = own.iter().filter(|it| workspace[&package].contains(*it)).count();
+            assert!(
+                reused >= own.len().min(built.len()),
+                "{package} has {own:?} in `cargo {command}`, but {:?} in `cargo test --workspace`; \
+                 see tests/features",
+                workspace[&package]
             );
         }
     }
