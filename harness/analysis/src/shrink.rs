@@ -32,8 +32,8 @@ pub struct Shrunk {
 }
 
 /// Shrinks the faults `0..count`. `breaks` evaluates a set of faults, at most `budget` times and
-/// never the same set twice. An undetermined set counts as passing. Returns `None` if all faults
-/// together pass.
+/// never the same set twice. An undetermined set is never the result, and proves no fault
+/// necessary. Returns `None` unless all faults together fail.
 ///
 /// # Errors
 /// [`StopReason`] if the set of all faults could not be evaluated.
@@ -48,29 +48,31 @@ pub fn shrink(
         return Ok(None);
     }
     let mut best = all.clone();
-    let smallest = shrink_all(&mut test, &all, &mut best).is_ok();
-    let minimal = best.iter().all(|fault| test.known.get(&without(&best, *fault)) == Some(&false));
+    let smallest = shrink_all(&mut test, &all, &mut best).is_ok()
+        && test.known.values().all(|it| *it != Verdict::Undetermined);
+    let minimal =
+        best.iter().all(|fault| test.known.get(&without(&best, *fault)) == Some(&Verdict::Safe));
     Ok(Some(Shrunk { faults: best, minimal, smallest, evaluations: test.known.len() }))
 }
 
 /// Stores the result of each set and limits the number of evaluations.
 struct CachedTest<F> {
     breaks: F,
-    known: BTreeMap<Faults, bool>,
+    known: BTreeMap<Faults, Verdict>,
     budget: usize,
 }
 
 impl<F: FnMut(&Faults) -> Result<Verdict, StopReason>> CachedTest<F> {
     fn breaks(&mut self, faults: &Faults) -> Result<bool, StopReason> {
         if let Some(known) = self.known.get(faults) {
-            return Ok(*known);
+            return Ok(*known == Verdict::Fail);
         }
         if self.known.len() >= self.budget {
             return Err(StopReason::OutOfBudget);
         }
-        let verdict = (self.breaks)(faults)? == Verdict::Fail;
+        let verdict = (self.breaks)(faults)?;
         self.known.insert(faults.clone(), verdict);
-        Ok(verdict)
+        Ok(verdict == Verdict::Fail)
     }
 }
 

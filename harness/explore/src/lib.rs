@@ -26,11 +26,15 @@ pub mod fixtures;
 pub mod formats;
 mod former_paths;
 pub mod fuzz;
+#[cfg(test)]
+mod inconclusive_tests;
 #[doc(hidden)]
 pub mod interactions;
 pub mod laws;
 pub mod response;
 pub mod runs;
+#[doc(hidden)]
+pub mod saved_scenario;
 pub mod scenario_cutsets;
 pub mod sealing;
 pub mod story;

@@ -30,7 +30,7 @@ impl Headline {
         Headline::new(run.severity, &run.violations, &run.inconclusive)
     }
 
-    fn new(severity: Severity, violations: &[Violation], inconclusive: &[String]) -> Self {
+    pub fn new(severity: Severity, violations: &[Violation], inconclusive: &[String]) -> Self {
         match severity {
             Severity::Ok if !violations.is_empty() => Headline::Violation,
             Severity::Ok if !inconclusive.is_empty() => Headline::Inconclusive,

@@ -3,12 +3,16 @@
 //! The sequential test determines how many runs a cell needs. Runs are executed in batches: the
 //! runs that the test needs in any case and, if cores would be idle, the first runs of the cells
 //! that the search probably needs next. The size of a batch changes the cost, but never a verdict.
+//! An inconclusive run does not count, and the next seed takes its place.
 
 use std::collections::BTreeMap;
 
 use super::evaluator::{CellEvaluator, Sampling, StopReason};
 use super::set::Set;
 use crate::stats::{Finding, Sprt, Verdict};
+
+/// A cell is given up once its inconclusive runs outnumber the others by this many.
+const INCONCLUSIVE_LEAD: usize = 3;
 
 /// Executes the runs of a [`SampledEvaluator`].
 pub trait Sampler {
@@ -24,6 +28,13 @@ pub trait Sampler {
     /// # Errors
     /// [`StopReason::Interrupted`] if a run cannot be executed.
     fn run(&mut self, batch: &[(Set, u64)]) -> Result<Vec<bool>, StopReason>;
+
+    /// As [`Sampler::run`], for a sampler whose runs can be inconclusive.
+    #[doc(hidden)]
+    fn verdicts(&mut self, batch: &[(Set, u64)]) -> Result<Vec<Verdict>, StopReason> {
+        let verdict = |failed| if failed { Verdict::Fail } else { Verdict::Safe };
+        Ok(self.run(batch)?.into_iter().map(verdict).collect())
+    }
 }
 
 /// Evaluates cells with a sequential test.
@@ -31,7 +42,7 @@ pub struct SampledEvaluator<'s, S> {
     sampler: &'s mut S,
     test: Sprt,
     width: usize,
-    outcomes: BTreeMap<Set, Vec<bool>>,
+    outcomes: BTreeMap<Set, Vec<Verdict>>,
     used: BTreeMap<Set, usize>,
 }
 
@@ -49,14 +60,14 @@ impl<'s, S: Sampler> SampledEvaluator<'s, S> {
         self.used
     }
 
-    fn outcomes(&self, cell: Set) -> &[bool] {
+    fn outcomes(&self, cell: Set) -> &[Verdict] {
         self.outcomes.get(&cell).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the runs that the test needs before it can give any verdict on `cell`.
     fn wanted(&mut self, test: &Sprt, cell: Set) -> Result<Vec<(Set, u64)>, StopReason> {
         let outcomes = self.outcomes(cell);
-        if test.evaluate(outcomes.iter().copied()).is_some() {
+        if needed_runs(test, outcomes).is_some() {
             return Ok(Vec::new());
         }
         let (hits, runs) = count(outcomes);
@@ -78,7 +89,7 @@ impl<'s, S: Sampler> SampledEvaluator<'s, S> {
             let room = full - batch.len();
             batch.extend(self.wanted(&test, *cell)?.into_iter().take(room));
         }
-        let outcomes = self.sampler.run(&batch)?;
+        let outcomes = self.sampler.verdicts(&batch)?;
         assert_eq!(outcomes.len(), batch.len(), "an outcome for every run");
         for ((cell, _), outcome) in batch.into_iter().zip(outcomes) {
             self.outcomes.entry(cell).or_default().push(outcome);
@@ -97,19 +108,39 @@ impl<S: Sampler> CellEvaluator for SampledEvaluator<'_, S> {
                 continue;
             }
             let outcomes = self.outcomes(cell);
-            let finding = test.evaluate(outcomes.iter().copied()).unwrap_or_else(|| {
+            let needed = needed_runs(&test, outcomes).unwrap_or(outcomes.len());
+            let outcomes = &outcomes[..needed];
+            let finding = test.evaluate(conclusive(outcomes)).unwrap_or_else(|| {
                 let (hits, runs) = count(outcomes);
                 Finding { verdict: Verdict::Undetermined, hits, runs }
             });
             let used = self.used.entry(cell).or_default();
-            *used = (*used).max(finding.runs as usize);
+            *used = (*used).max(needed);
             return Ok(finding);
         }
     }
 }
 
-fn count(outcomes: &[bool]) -> (u64, u64) {
-    (outcomes.iter().filter(|failed| **failed).count() as u64, outcomes.len() as u64)
+/// Returns after how many of `outcomes` the test ends or the cell is given up; `None` if it needs more.
+fn needed_runs(test: &Sprt, outcomes: &[Verdict]) -> Option<usize> {
+    let decided_after = test.evaluate(conclusive(outcomes)).map(|finding| finding.runs as usize);
+    let mut counted = 0;
+    for (runs, verdict) in (1..).zip(outcomes) {
+        counted += usize::from(*verdict != Verdict::Undetermined);
+        if Some(counted) == decided_after || runs - counted >= counted + INCONCLUSIVE_LEAD {
+            return Some(runs);
+        }
+    }
+    decided_after
+}
+
+fn conclusive(outcomes: &[Verdict]) -> impl Iterator<Item = bool> {
+    outcomes.iter().filter_map(|verdict| verdict.failed())
+}
+
+fn count(outcomes: &[Verdict]) -> (u64, u64) {
+    let hits = conclusive(outcomes).filter(|failed| *failed).count();
+    (hits as u64, conclusive(outcomes).count() as u64)
 }
 
 #[cfg(test)]

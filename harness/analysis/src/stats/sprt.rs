@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::interval::{Interval, wilson};
 
-/// The verdict on a cell.
+/// The verdict on a cell, or on a single run. An inconclusive run is undetermined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
@@ -19,6 +19,14 @@ pub enum Verdict {
     Safe,
     /// The runs do not decide.
     Undetermined,
+}
+
+impl Verdict {
+    /// Returns whether it is a failure, or `None` if it is evidence for nothing.
+    #[doc(hidden)]
+    pub fn failed(self) -> Option<bool> {
+        (self != Verdict::Undetermined).then_some(self == Verdict::Fail)
+    }
 }
 
 /// A verdict and the runs behind it.

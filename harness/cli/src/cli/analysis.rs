@@ -5,17 +5,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use harness_env::Lock;
-use harness_report::terminal::counted;
+use harness_report::terminal::{self, counted};
 use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::args::AnalysisArgs;
 use super::engine::Engine;
 use super::error::CliError;
-use super::{output, release_hint, request};
+use super::{guard, output, release_hint, request};
 use harness_explore::formats;
 use harness_explore::runs::{
-    Extent, Focus, ProgressReporter, RunCache, RunQuery, RunStats, RunSummary, Runs,
+    Extent, Focus, InconclusiveRun, ProgressReporter, RunCache, RunQuery, RunStats, RunSummary,
+    Runs,
 };
 use harness_scenario::{Format, Scenario, Settings, escape};
 
@@ -39,6 +40,15 @@ pub fn runs<'a>(
     Ok(engine.runs(cache, args.workers.jobs(), progress))
 }
 
+/// The stored result of any analysis.
+#[derive(Serialize)]
+struct Stored<T> {
+    #[serde(flatten)]
+    result: T,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    inconclusive_runs: Vec<InconclusiveRun>,
+}
+
 /// Executes an analysis, prints what it cost, saves its result in the cache as `file` and prints
 /// it: as JSON with `--json`, else as `render` formats it.
 pub fn run<T: Serialize, E: Into<CliError>>(
@@ -56,9 +66,12 @@ pub fn run<T: Serialize, E: Into<CliError>>(
     let clock = Clock::start();
     let result = analyse(&runs, &progress).map_err(Into::into)?;
     output::print_message(&cost(&runs.stats(), clock.seconds()));
-    let json = json(&format.stamp(&result))?;
+    let stored = Stored { result, inconclusive_runs: runs.inconclusive_runs() };
+    let json = json(&format.stamp(&stored))?;
     let saved = save(&folder(args), file, &json)?;
-    args.json.print(&json, || render(&result))?;
+    args.json.print(&json, || {
+        render(&stored.result) + &terminal::inconclusive_runs(&stored.inconclusive_runs)
+    })?;
     if !args.json.is_printed() {
         let saved = escape::terminal(&saved.to_string_lossy());
         output::print_message(&format!("written to {saved}\n"));
@@ -81,8 +94,9 @@ pub fn of_outage<T>(
     Ok(runs.with_focus(&focus, analyse)?)
 }
 
-/// Checks, before any run, that the file for a result holds no data of a newer format.
+/// Checks, before any run, that the file for a result is not the user's and has no newer format.
 pub fn check_replaceable(option: &str, format: Format, path: &Path) -> Result<(), CliError> {
+    guard::check_content(option, path)?;
     formats::check_replaceable(format, path)
         .map_err(|error| request::unwritable(option, path, &error))
 }

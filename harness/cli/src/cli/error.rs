@@ -63,6 +63,9 @@ impl CliError {
     /// Prints the error as one message.
     pub fn print(&self) {
         match self {
+            CliError::Arguments(help) if !help.use_stderr() => {
+                super::output::finish_write(help.print())
+            }
             CliError::Arguments(error) => {
                 let _ = error.print();
             }

@@ -10,6 +10,7 @@ mod commands;
 mod digest_store;
 mod engine;
 mod error;
+mod guard;
 mod help;
 mod inspection;
 mod json;
@@ -55,7 +56,7 @@ pub fn main_with_simulator() -> ExitCode {
 fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
-    match dispatch(arguments, runner, engine) {
+    let status = match dispatch(arguments, runner, engine) {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
             error.print();
@@ -64,7 +65,11 @@ fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> Ex
             }
             ExitCode::from(error.code())
         }
-    }
+    };
+    let Some(error) = output::stdout_error() else { return status };
+    let error = CliError::Usage(format!("cannot write to standard output: {error}"));
+    error.print();
+    ExitCode::from(error.code())
 }
 
 /// Executes a command. Single runs call `runner`, analyses the result of `engine`.
@@ -84,6 +89,7 @@ fn dispatch(
         harness_env::real::end_on_hangup()
             .map_err(|error| CliError::Failed(format!("cannot start a thread: {error}")))?;
     }
+    guard::Files::of(&command).check()?;
     let is_verify = matches!(command, Command::Verify(_));
     let result = match command {
         Command::Test(args) => {

@@ -1,12 +1,14 @@
 //! Writes results, messages and progress bars.
 //!
-//! Styles are removed if the stream is not a terminal or `NO_COLOR` is set. Write errors are
-//! ignored, so that `anatomy list | head` succeeds.
+//! Styles are removed if the stream is not a terminal or `NO_COLOR` is set. A failed write to
+//! standard output is reported when the command ends, so that it still saves its files. A closed
+//! pipe is not an error: `anatomy list | head` succeeds.
 
 use std::fs::File;
-use std::io::{IsTerminal, Seek, SeekFrom, Write};
+use std::io::{ErrorKind, IsTerminal, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use harness_scenario::escape;
@@ -14,6 +16,24 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 /// Seconds between two lines of progress if standard error is not a terminal.
 pub const LINE_INTERVAL: f64 = 60.0;
+
+/// The first failed write to standard output.
+static STDOUT_ERROR: OnceLock<std::io::Error> = OnceLock::new();
+
+/// Completes a write to standard output, and keeps its error for [`stdout_error`].
+pub fn finish_write(written: std::io::Result<()>) {
+    // Without the flush, an unfinished line would appear after later messages.
+    if let Err(error) = written.and_then(|()| std::io::stdout().flush())
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        STDOUT_ERROR.get_or_init(|| error);
+    }
+}
+
+/// Returns why standard output is incomplete, if it is.
+pub fn stdout_error() -> Option<&'static std::io::Error> {
+    STDOUT_ERROR.get()
+}
 
 /// Moves a redirected stream past what an option such as `--events /dev/stdout` has appended to its file.
 fn seek_to_end(stream: impl AsFd) {
@@ -24,7 +44,7 @@ fn seek_to_end(stream: impl AsFd) {
 /// Writes a result to standard output.
 pub fn print_result(text: &str) {
     seek_to_end(std::io::stdout());
-    let _ = anstream::stdout().write_all(text.as_bytes());
+    finish_write(anstream::stdout().write_all(text.as_bytes()));
 }
 
 /// Writes a message to standard error.
@@ -44,8 +64,7 @@ pub fn print_labelled(label: &str, text: &str) {
 pub fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if path.as_os_str() == "-" {
         seek_to_end(std::io::stdout());
-        // Without the flush, an unfinished line would appear after later messages.
-        let _ = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
+        finish_write(std::io::stdout().write_all(bytes));
         return Ok(());
     }
     harness_env::real::replace_file(path, bytes)

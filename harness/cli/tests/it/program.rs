@@ -4,13 +4,18 @@ use std::process::{Command, Output};
 
 /// Runs the program without the caller's variables that affect it.
 pub fn anatomy(arguments: &[&str]) -> Output {
+    command().args(arguments).output().expect("the program starts")
+}
+
+/// Returns the command that [`anatomy`] runs.
+pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
     let inputs = ["ANATOMY_SEED", "ANATOMY_SEEDS", "ANATOMY_JOBS"];
     for name in inputs.into_iter().chain(["NO_COLOR", "CLICOLOR", "CLICOLOR_FORCE"]) {
         command.env_remove(name);
     }
     command.env("ANATOMY_STATE", concat!(env!("CARGO_TARGET_TMPDIR"), "/anatomy-state"));
-    command.args(arguments).output().expect("the program starts")
+    command
 }
 
 /// Adds `--verbose` to a `run` or `explain` command that does not choose its level of detail.

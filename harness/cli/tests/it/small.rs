@@ -1,9 +1,11 @@
 //! A scenario with one etcd member and a few requests a second.
 
+use std::process::Command;
+
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::program::anatomy;
+use super::program::{anatomy, command};
 
 /// Without faults, the member stays healthy. Any long fault of its machine or disk causes an
 /// outage.
@@ -17,6 +19,29 @@ impl Folder {
         let folder = TempDir::with_prefix(name).expect("a directory");
         std::fs::write(folder.path().join("small.toml"), SMALL).expect("a file");
         Folder(folder)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(name)).expect(name)
+    }
+
+    pub fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).expect(name);
+    }
+
+    /// Returns the program with the words of `line`, to run in this folder.
+    pub fn command(&self, line: &str) -> Command {
+        let mut command = command();
+        command.current_dir(&self.0).args(line.split(' '));
+        command
+    }
+
+    /// Runs [`Folder::command`] and checks its status. Returns its standard output and error.
+    pub fn output(&self, line: &str, status: i32) -> String {
+        let output = self.command(line).output().expect("the program starts");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert_eq!(output.status.code(), Some(status), "{line}: {text}");
+        text
     }
 
     pub fn path(&self, name: &str) -> String {

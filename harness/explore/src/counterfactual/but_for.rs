@@ -13,6 +13,7 @@ use super::{opposite_level, pinned_steps, removal};
 use crate::runs::summary::Difference;
 use crate::runs::{Extent, RunQuery, RunSummary, Runs, conditioned_seeds};
 use crate::wording::phrase;
+use harness_analysis::stats::Verdict;
 use harness_scenario::outcome::event_kind::{STEP_NO_EFFECT, Tone};
 use harness_scenario::outcome::{EventKind, Severity, StepOutcome, TimelineEntry};
 use harness_scenario::{Factor, Kind, Scenario};
@@ -36,7 +37,8 @@ pub struct ButFor {
     pub to: String,
     /// The severity of the counterfactual.
     pub severity: Severity,
-    /// Whether the counterfactual reaches the severity to explain.
+    /// Whether the counterfactual reaches the severity to explain. With [`Role::Inconclusive`],
+    /// `false` does not mean that the change prevents it.
     pub reaches: bool,
     /// The impact on all journeys in the counterfactual, in lost seconds.
     pub lost_seconds: f64,
@@ -57,7 +59,7 @@ pub struct ButFor {
     #[serde(rename = "drawn_anew")]
     pub rare_event_differs: bool,
     /// Whether the severity is reached while operators repeat the steps of the run. None if no
-    /// level expresses these steps, or if a constraint forbids them.
+    /// level expresses these steps, a constraint forbids them, or their run is inconclusive.
     #[serde(rename = "held")]
     pub reaches_with_same_steps: Option<bool>,
     /// The command that repeats the counterfactual.
@@ -65,6 +67,34 @@ pub struct ButFor {
 }
 
 impl ButFor {
+    /// Returns the verdict on the counterfactual.
+    pub(super) fn verdict(&self) -> Verdict {
+        match self.role {
+            _ if self.reaches => Verdict::Fail,
+            Role::Inconclusive => Verdict::Undetermined,
+            _ => Verdict::Safe,
+        }
+    }
+
+    /// Returns a copy with the verdict on another failure, such as one outage.
+    pub(super) fn with_verdict(&self, verdict: Verdict) -> ButFor {
+        let role =
+            if verdict == Verdict::Undetermined { Role::Inconclusive } else { Role::default() };
+        ButFor { reaches: verdict == Verdict::Fail, role, ..self.clone() }
+    }
+
+    /// Returns whether the counterfactual is known not to have the failure.
+    #[doc(hidden)]
+    pub fn passes(&self) -> bool {
+        self.verdict() == Verdict::Safe
+    }
+
+    /// Returns the name of its severity, or `inconclusive`.
+    #[doc(hidden)]
+    pub fn result_name(&self) -> &'static str {
+        if self.verdict() == Verdict::Undetermined { "inconclusive" } else { self.severity.name() }
+    }
+
     /// Returns whether the runs are identical.
     pub fn is_identical(&self) -> bool {
         self.first.is_none()
@@ -72,7 +102,8 @@ impl ButFor {
 
     /// Returns whether the factor changes the severity only because the staff act differently.
     pub fn is_mediated(&self, base_reaches: bool) -> bool {
-        self.reaches != base_reaches && self.reaches_with_same_steps == Some(base_reaches)
+        self.verdict().failed() == Some(!base_reaches)
+            && self.reaches_with_same_steps == Some(base_reaches)
     }
 }
 
@@ -110,15 +141,15 @@ pub fn but_for(
     let effects = flips.iter().zip(&rows).enumerate().map(|(n, ((factor, level), row))| {
         let pinned = pinned.iter().position(|(of, _)| *of == n).map(|at| &pinned_rows[at]);
         ButFor {
-            reaches_with_same_steps: pinned.map(|row| row.reaches(target)),
-            ..compare(&scenario, base, row, target, (&factor.name, factor.kind, level))
+            reaches_with_same_steps: pinned.and_then(|row| runs.judge(row, target).failed()),
+            ..compare(runs, base, row, target, (&factor.name, factor.kind, level))
         }
     });
     Ok(effects.collect())
 }
 
 /// Returns the level to compare with. The levels of a setting in braces have no order, so it is the
-/// one with the mildest run. Any other factor has `opposite`.
+/// one with the mildest conclusive run. Any other factor has `opposite`.
 fn best_level<'f>(
     runs: &Runs,
     base: &RunSummary,
@@ -134,10 +165,9 @@ fn best_level<'f>(
     let (levels, queries): (Vec<&str>, Vec<RunQuery>) =
         others.filter(|(_, query)| scenario.forbidden(&query.settings).is_none()).unzip();
     let rows = runs.execute("each level of a setting", &queries)?;
-    let ranked = rows
-        .iter()
-        .zip(levels)
-        .map(|(row, level)| (row.severity, row.lost_seconds() as u64, level));
+    let ranked = rows.iter().zip(levels).map(|(row, level)| {
+        (!runs.is_conclusive(row), row.severity, row.lost_seconds() as u64, level)
+    });
     Ok(ranked.min().map_or(opposite, |(.., level)| level))
 }
 
@@ -161,7 +191,7 @@ pub fn but_for_steps(
         let (act, step) = scenario.switched_step(switch)?;
         Some(ButFor {
             what: removal::describe_step(scenario, act, step),
-            ..compare(scenario, base, row, target, (switch, removal::kind_of(step), "off"))
+            ..compare(runs, base, row, target, (switch, removal::kind_of(step), "off"))
         })
     });
     Ok(effects.collect())
@@ -178,12 +208,13 @@ fn query(scenario: &Scenario, base: &RunSummary, name: &str, level: &str) -> Run
 
 /// Compares `base` with the run that has the factor or step `name` at `level`.
 fn compare(
-    scenario: &Scenario,
+    runs: &Runs,
     base: &RunSummary,
     row: &RunSummary,
     target: Severity,
     (name, kind, level): (&str, Kind, &str),
 ) -> ButFor {
+    let scenario = runs.scenario();
     let (gone, new) = changed(base, row);
     let first = row.divergence_from(&base.digest).map(|first| {
         let is_early = base.acts.first().is_some_and(|act| first.at < act.start);
@@ -196,7 +227,7 @@ fn compare(
     let omitted = here
         .iter()
         .filter(|it| !it.is_switched_by(name) && there.iter().all(|o| o.number != it.number));
-    ButFor {
+    let mut change = ButFor {
         omitted: omitted.map(|step| step.switch()).collect(),
         factor: name.to_owned(),
         what: String::new(),
@@ -215,7 +246,13 @@ fn compare(
         rare_event_differs: rare_event_differs(scenario, base, row),
         reaches_with_same_steps: None,
         replay: row.replay.clone(),
+    };
+    let seems_to_help =
+        !change.reaches || by_impact(&change, base.severity, base.lost_seconds()) == Role::Improves;
+    if seems_to_help && !runs.is_conclusive(row) {
+        change.role = Role::Inconclusive;
     }
+    change
 }
 
 /// Replaces the first difference by the first entry that only one timeline has. A setting changes the

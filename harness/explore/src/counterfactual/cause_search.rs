@@ -34,9 +34,12 @@ pub(super) fn find_causes(
 ) -> Result<(Vec<Cause>, bool), String> {
     let scenario = runs.scenario();
     let removals = changes.iter().copied().filter(|one| is_removal(scenario, one));
-    let (preventing, mut others): (Vec<_>, Vec<_>) = removals.partition(|one| !one.reaches);
+    let (preventing, mut others): (Vec<_>, Vec<_>) = removals.partition(|one| one.passes());
     let taken = taken_steps(scenario, base);
     others.retain(|one| may_be_redundant(scenario, base, changes, &taken, one));
+    // An inconclusive removal might be enough alone, so it cannot be called redundant.
+    let is_conclusive = others.iter().all(|one| one.reaches);
+    others.retain(|one| one.reaches);
     let redundancy = redundant_sets(runs, base, found.target, &others)?;
 
     let mut tested: Vec<(Cause, Vec<&ButFor>)> =
@@ -63,7 +66,7 @@ pub(super) fn find_causes(
     let all = tested.into_iter().map(|(cause, _)| cause).chain(untested);
     let mut all = Vec::from_iter(all);
     mark_twins(scenario, found, &mut all);
-    Ok((all, redundancy.is_complete))
+    Ok((all, redundancy.is_complete && is_conclusive))
 }
 
 /// Returns whether a removal that keeps the severity belongs in the search for redundant causes.
@@ -80,7 +83,7 @@ fn may_be_redundant(
     let steps: Vec<&Step> = of_factor.copied().chain(own).collect();
     // Its factor is a cause already, and removes it together with the other steps.
     let is_part_of_cause = own.is_some_and(|step| {
-        changes.iter().any(|one| Some(&one.factor) == step.factor.as_ref() && !one.reaches)
+        changes.iter().any(|one| Some(&one.factor) == step.factor.as_ref() && one.passes())
     });
     // The steps of a factor with several are candidates one by one.
     steps.len() <= 1

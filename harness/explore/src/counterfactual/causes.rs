@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::but_for::ButFor;
 use super::redundancy::apply;
-use crate::runs::{Extent, RunQuery, RunSummary, Runs};
+use crate::runs::{Extent, PairedSeeds, RunQuery, RunSummary, Runs};
 use harness_analysis::stats::{Interval, Pairs};
 use harness_scenario::Settings;
 use harness_scenario::outcome::Severity;
@@ -45,7 +45,7 @@ pub struct Cause {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<String>,
-    /// The other seeds.
+    /// The other seeds, except those with an inconclusive run.
     pub seeds: Vec<u64>,
     /// Their results with and without the conditions.
     pub pairs: Pairs,
@@ -157,11 +157,12 @@ impl Cause {
         }
     }
 
-    fn record(&mut self, seeds: &[u64], pairs: Pairs) {
-        let is_unanimous = pairs.before_only == pairs.seeds();
+    fn record(&mut self, tried: usize, PairedSeeds { seeds, pairs }: PairedSeeds) {
+        let is_unanimous =
+            pairs.before_only == pairs.seeds() && seeds.len() >= tried.min(SEED_COUNTS[0]);
         let is_significant =
             pairs.before_only > pairs.after_only && pairs.p_value() / 2.0 <= SIGNIFICANCE;
-        (self.seeds, self.pairs, self.necessity) = (seeds.to_vec(), pairs, pairs.averted());
+        (self.seeds, self.pairs, self.necessity) = (seeds, pairs, pairs.averted());
         self.undecided = !is_unanimous && !is_significant;
     }
 }
@@ -198,11 +199,7 @@ pub(super) fn repeat_with_other_seeds(
         let rows: Vec<Arc<RunSummary>> = runs.execute("causes with other seeds", &queries)?;
         let (before, after) = rows.split_at(seeds.len());
         for (one, after) in open.iter_mut().zip(after.chunks(seeds.len())) {
-            let mut pairs = Pairs::default();
-            for (before, after) in before.iter().zip(after) {
-                pairs.add(before.reaches(target), after.reaches(target));
-            }
-            one.0.record(seeds, pairs);
+            one.0.record(seeds.len(), runs.pair(before, after, target));
         }
         open.retain(|one| one.0.undecided);
     }

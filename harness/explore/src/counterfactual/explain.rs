@@ -15,6 +15,7 @@ use super::windows::windows;
 use crate::assumptions::assumptions;
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs};
 use crate::story::story;
+use harness_analysis::stats::Verdict;
 use harness_scenario::Settings;
 use harness_scenario::outcome::{Severity, StepOutcome};
 
@@ -43,15 +44,18 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     let query = RunQuery::new(plan.settings.clone(), plan.seed, Extent::FullRun);
     let base: Arc<RunSummary> = runs.reference("the run itself", &query)?;
     let target = plan.target.unwrap_or(base.severity.max(Severity::Degraded));
-    let but_for = but_for(runs, &base, target)?;
-    let steps = but_for_steps(runs, &base, target)?;
-    let reaches = base.reaches(target);
+    let reaches = runs.judge(&base, target) == Verdict::Fail;
+    // A comparison with an inconclusive run would show nothing either.
+    let (but_for, steps) = match base.shows_nothing() {
+        true => (Vec::new(), Vec::new()),
+        false => (but_for(runs, &base, target)?, but_for_steps(runs, &base, target)?),
+    };
     // Runs of real programs are slow, and a rare finding needs many other seeds.
-    if plan.pairs > 0 && runs.scenario().has_real_programs(&plan.settings) {
+    if plan.pairs > 0 && !base.shows_nothing() && runs.scenario().has_real_programs(&plan.settings)
+    {
         let mut text = format!("seed {}: {}", plan.seed, base.severity.name());
         for change in but_for.iter().chain(&steps) {
-            text +=
-                &format!("\n  with {}={}: {}", change.factor, change.to, change.severity.name());
+            text += &format!("\n  with {}={}: {}", change.factor, change.to, change.result_name());
         }
         runs.report_early(&text);
     }

@@ -136,6 +136,7 @@ impl Explanation {
             Role::Improves if is_off => "only adds to the outage".to_owned(),
             Role::Improves => "the change makes it milder".to_owned(),
             Role::Unchanged => "same outcome".to_owned(),
+            Role::Inconclusive => "unknown: a check has no result".to_owned(),
         }
     }
 
@@ -145,7 +146,7 @@ impl Explanation {
         let (reaches, severity) = (self.reaches, self.severity);
         let lost: f64 = self.impact.iter().map(|impact| impact.lost_seconds).sum();
         for change in self.but_for.iter_mut().chain(&mut self.steps) {
-            let prevents = reaches && !change.reaches;
+            let prevents = reaches && change.passes();
             let contains = |cause: &&Cause| cause.conditions.contains(&change.factor);
             let is_listed = self.causes.iter().any(|cause| contains(&cause));
             if prevents && !is_listed && is_removal(scenario, change) {
@@ -156,6 +157,7 @@ impl Explanation {
                 Some(cause) if cause.undecided => Role::Undecided,
                 Some(cause) if cause.conditions.len() > 1 => Role::RedundantCause,
                 Some(_) => Role::Cause,
+                None if change.role == Role::Inconclusive => Role::Inconclusive,
                 None if prevents => Role::Barrier,
                 None => by_impact(change, severity, lost),
             };

@@ -58,6 +58,7 @@ impl LatentCondition {
         match self.role {
             None => " (untested)",
             Some(Role::Undecided) => " (undecided)",
+            Some(Role::Inconclusive) => " (inconclusive)",
             Some(_) => "",
         }
     }

@@ -60,10 +60,9 @@ pub fn necessity(
         .collect();
     let after = runs.execute("each factor with other seeds", &queries)?;
     let factors = flips.iter().zip(after.chunks(seeds.seeds.len().max(1))).map(|(flip, after)| {
-        let mut pairs = Pairs::default();
-        for (before, after) in before.iter().zip(after) {
-            pairs.add(before.reaches(target), after.reaches(target));
-        }
+        let paired = runs.pair(&before, after, target);
+        let after = paired.select(after);
+        let pairs = paired.pairs;
         let event = scenario.rare_event.as_ref().filter(|_| seeds.conditioned);
         let count = |event| {
             after.iter().filter(|row| conditioned_seeds::occurred(event, row)).count() as u64

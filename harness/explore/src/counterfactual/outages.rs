@@ -6,6 +6,7 @@ use super::causes::Cause;
 use super::explanation::{Explanation, OutageCauses};
 use super::removal::planned;
 use crate::runs::{Focus, RunSummary, Runs};
+use harness_analysis::stats::Verdict;
 use harness_scenario::Scenario;
 use harness_scenario::outcome::OutagePeriod;
 
@@ -29,6 +30,7 @@ pub(super) fn explain_outages(
         for change in found.changes() {
             let row = run_without(runs, base, &[change])?;
             let period = focus.period_in(&row);
+            let verdict = runs.judge_by(&row, period.is_some());
             let is_longer =
                 period.as_ref().is_some_and(|it| is_prolonged(&focus.outage, it.end, &row));
             if is_removal(scenario, change)
@@ -36,18 +38,19 @@ pub(super) fn explain_outages(
                 && !is_later(scenario, base, &change.factor, focus.outage.end as f64)
                 && is_less(focus.lost_in(&row), focus.outage.lost_seconds)
                 && is_less(change.lost_seconds, base.lost_seconds())
+                && runs.is_conclusive(&row)
             {
                 worsened_by.push(change.factor.clone());
             }
             if change.to == "off" && focus.outage.has_ended && is_longer {
                 ended_by.push(change.factor.clone());
             }
-            if change.from == "off" && period.is_none() {
+            if change.from == "off" && verdict == Verdict::Safe {
                 barriers.extend(
                     row.remaining_of(&focus.outage).is_none().then(|| change.factor.clone()),
                 );
             } else if !is_later(scenario, base, &change.factor, decided) {
-                changes.push(ButFor { reaches: period.is_some(), ..change.clone() });
+                changes.push(change.with_verdict(verdict));
             }
         }
         let changes: Vec<&ButFor> = changes.iter().collect();
@@ -96,8 +99,8 @@ pub(super) fn count_remaining(
 /// Whether the only outage of a run has the causes of the target, so that no further run is needed:
 /// each is a single removal, and the same `changes` prevent both.
 fn shares_causes(base: &RunSummary, found: &Explanation, changes: &[&ButFor]) -> bool {
-    let of_outage = changes.iter().filter(|one| !one.reaches).map(|one| &one.factor);
-    let of_target = found.changes().filter(|one| one.from != "off" && !one.reaches);
+    let of_outage = changes.iter().filter(|one| one.passes()).map(|one| &one.factor);
+    let of_target = found.changes().filter(|one| one.from != "off" && one.passes());
     base.outages.len() == 1
         && found.reaches
         && !found.causes.is_empty()

@@ -41,7 +41,14 @@ pub(super) fn redundant_sets<'c>(
     candidates: &[&'c ButFor],
 ) -> Result<Redundancy<'c>, String> {
     let searched = &candidates[..candidates.len().min(MAX_FACTORS)];
-    let mut removals = Removals { runs, base, target, candidates: searched, error: None };
+    let mut removals = Removals {
+        runs,
+        base,
+        target,
+        candidates: searched,
+        inconclusive: Vec::new(),
+        error: None,
+    };
     let free = Set::below(searched.len());
     let orientation = Orientation { free, inverted: Set::EMPTY, fixed: Set::EMPTY };
     let mut cache = CachedEvaluator::new(&mut removals, BUDGET);
@@ -49,9 +56,12 @@ pub(super) fn redundant_sets<'c>(
     if let Some(error) = removals.error {
         return Err(error);
     }
+    // A smaller set with an inconclusive run might be enough.
+    let is_minimal =
+        |set: &&Set| set.iter().all(|n| !removals.inconclusive.contains(&set.without(n)));
     let members = |set: &Set| set.iter().map(|n| searched[n]).collect();
     Ok(Redundancy {
-        sets: boundary.cuts.iter().map(members).collect(),
+        sets: boundary.cuts.iter().filter(is_minimal).map(members).collect(),
         is_complete: boundary.open == Some(0) && searched.len() == candidates.len(),
     })
 }
@@ -61,6 +71,7 @@ struct Removals<'a, 'm> {
     base: &'a RunSummary,
     target: Severity,
     candidates: &'a [&'a ButFor],
+    inconclusive: Vec<Set>,
     error: Option<String>,
 }
 
@@ -77,7 +88,11 @@ impl CellEvaluator for Removals<'_, '_> {
             self.error = Some(error);
             StopReason::Interrupted
         })?;
-        let prevents = !rows[0].reaches(self.target);
+        let Some(fails) = self.runs.judge(&rows[0], self.target).failed() else {
+            self.inconclusive.push(cell);
+            return Ok(Finding { verdict: Verdict::Undetermined, hits: 0, runs: 0 });
+        };
+        let prevents = !fails;
         let verdict = if prevents { Verdict::Fail } else { Verdict::Safe };
         Ok(Finding { verdict, hits: u64::from(prevents), runs: 1 })
     }

@@ -22,6 +22,8 @@ pub enum Role {
     /// The severity stays, and the lost time stays within the noise.
     #[default]
     Unchanged,
+    /// The run with the change is inconclusive, so it does not show that the change helps.
+    Inconclusive,
 }
 
 impl Role {

@@ -26,8 +26,8 @@ pub struct Swap {
     pub severity: Severity,
     /// Whether the swapped steps reach the severity to explain.
     pub reaches: bool,
-    /// Whether both control runs reach the severity. None if the swap reaches it too, or if the act
-    /// has no room for a control.
+    /// Whether both control runs reach the severity. None if the swap reaches it too, if the act
+    /// has no room for a control, or if a control is inconclusive.
     #[serde(default)]
     pub controls_reach: Option<bool>,
     /// The command that repeats the run with the swapped steps.
@@ -115,7 +115,7 @@ pub(super) fn with_step_at(
 }
 
 /// Swaps each step of a run with the next one. Steps at the same time have no order, and swaps that
-/// a constraint forbids are left out.
+/// a constraint forbids or whose run is inconclusive are left out.
 ///
 /// # Errors
 /// As [`Runs::execute`].
@@ -139,12 +139,16 @@ pub fn order(runs: &Runs, base: &Arc<RunSummary>, target: Severity) -> Result<Ve
     let rows = runs.execute("swapped steps", &queries)?;
     let mut swaps = Vec::new();
     for ((two, _), row) in swapped.iter().zip(rows).filter(|((two, _), row)| is_swapped(two, row)) {
+        let Some(reaches) = runs.judge(&row, target).failed() else { continue };
         let controls = controls(&scenario, &base.key.settings, &two[0], &two[1]);
-        let controls_reach = match controls.filter(|_| !row.reaches(target)) {
+        let controls_reach = match controls.filter(|_| !reaches) {
             Some(controls) => {
                 let queries = controls.map(|one| RunQuery::new(one, base.seed, extent.clone()));
                 let rows = runs.execute("moved steps in their order", &queries)?;
-                Some(rows.iter().all(|row| row.reaches(target)))
+                match runs.share(&rows, target) {
+                    share if share.hits < share.runs => Some(false),
+                    share => (share.runs == rows.len() as u64).then_some(true),
+                }
             }
             None => None,
         };
@@ -152,7 +156,7 @@ pub fn order(runs: &Runs, base: &Arc<RunSummary>, target: Severity) -> Result<Ve
             first: two[0].factor.name.clone(),
             second: two[1].factor.name.clone(),
             severity: row.severity,
-            reaches: row.reaches(target),
+            reaches,
             controls_reach,
             replay: row.replay.clone(),
         });

@@ -20,8 +20,8 @@ pub(super) fn explain_violations(
         }
         let subject = Subject::Violation(first.checker.clone());
         let judged = |change: &ButFor| {
-            let reaches = subject.since_in(&*run_without(runs, base, &[change])?).is_some();
-            Ok(ButFor { reaches, ..change.clone() })
+            let run = run_without(runs, base, &[change])?;
+            Ok(change.with_verdict(runs.judge_by(&run, subject.since_in(&run).is_some())))
         };
         let changes: Vec<ButFor> = found.changes().map(judged).collect::<Result<_, String>>()?;
         let changes: Vec<&ButFor> = changes.iter().collect();

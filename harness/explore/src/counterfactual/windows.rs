@@ -2,7 +2,7 @@
 //!
 //! Bisection finds both ends, which assumes that there is one window. Five more runs with the step
 //! between the ends check this assumption; if one of them does not reach the severity, the window
-//! has holes.
+//! has holes. An inconclusive run limits the bisection, but its time is not reported as safe.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::step_order::{MovableStep, movable_steps, with_step_at};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
+use harness_analysis::stats::Verdict;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Calendar, End};
 
@@ -28,17 +29,24 @@ pub struct Window {
     pub taken: i64,
     /// The earliest time in the window.
     pub earliest: i64,
-    /// The latest time before the window; none if the first time tried is in it.
+    /// The latest time before the window; none if that run is inconclusive, or the first time tried is in it.
     pub not_yet: Option<i64>,
     /// The latest time in the window.
     pub latest: i64,
-    /// The earliest time after the window; none if the last time tried is in it.
+    /// The earliest time after the window; none if that run is inconclusive, or the last time tried is in it.
     pub no_more: Option<i64>,
     /// Times between the ends that do not lead to the severity.
     pub holes: Vec<i64>,
 }
 
 impl Window {
+    fn without_times(mut self, times: &[i64]) -> Self {
+        self.not_yet.take_if(|time| times.contains(time));
+        self.no_more.take_if(|time| times.contains(time));
+        self.holes.retain(|time| !times.contains(time));
+        self
+    }
+
     /// Returns the times that were tried and do not lead to the severity, in order.
     pub fn excluded(&self) -> impl Iterator<Item = i64> {
         self.not_yet.into_iter().chain(self.holes.iter().copied()).chain(self.no_more)
@@ -177,6 +185,7 @@ pub fn windows(
         WindowSearch::new(start, step.due.round() as i64, end - resolution(start, end))
     };
     let mut searches: Vec<WindowSearch> = steps.iter().map(search).collect();
+    let mut inconclusive = vec![Vec::new(); searches.len()];
     loop {
         let mut points = Vec::new();
         for (n, search) in searches.iter().enumerate() {
@@ -195,7 +204,9 @@ pub fn windows(
         let rows = runs.execute("steps at other times", &queries)?;
         let mut tried: Vec<Vec<(i64, bool)>> = vec![Vec::new(); searches.len()];
         for ((n, time), row) in points.into_iter().zip(rows) {
-            tried[n].push((time, row.reaches(target)));
+            let verdict = runs.judge(&row, target);
+            inconclusive[n].extend((verdict == Verdict::Undetermined).then_some(time));
+            tried[n].push((time, verdict == Verdict::Fail));
         }
         for (search, tried) in searches.iter_mut().zip(tried) {
             if !tried.is_empty() {
@@ -204,5 +215,6 @@ pub fn windows(
         }
     }
     let found = searches.into_iter().zip(&steps);
-    Ok(found.map(|(search, step)| search.window(&step.factor.name)).collect())
+    let found = found.map(|(search, step)| search.window(&step.factor.name));
+    Ok(found.zip(inconclusive).map(|(window, times)| window.without_times(&times)).collect())
 }

@@ -99,11 +99,17 @@ impl<'p> LastingSearch<'p> {
         let drawn = self.draw(seed).injections;
         let parts = Schedule { injections: drawn.iter().flat_map(split).collect() };
         let first = std::cell::OnceCell::new();
-        let search = search_schedule(self.plan, seed, &parts, |changed| {
-            let row = self.execute(&open(changed, seed)?, seed)?;
-            first.get_or_init(|| Arc::clone(&row));
-            Ok(self.failure(&row))
-        })?;
+        let search = search_schedule(
+            self.plan,
+            seed,
+            &parts,
+            |row| self.failure(row),
+            |changed| {
+                let row = self.execute(&open(changed, seed)?, seed)?;
+                first.get_or_init(|| Arc::clone(&row));
+                Ok(row)
+            },
+        )?;
         let first = first.into_inner().expect("the whole schedule has run");
         let attempts =
             super::attempts::of(self.plan, &Schedule { injections: drawn.clone() }, &first)?;

@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::search::{Failure, failure};
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs};
 use harness_analysis::splitting::{self, Estimate, Path, Split};
-use harness_analysis::stats::{Interval, wilson};
+use harness_analysis::stats::{Interval, Verdict, wilson};
 use harness_env::WallTime;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, STEP_NO_EFFECT, Tone};
 use harness_scenario::outcome::{EventKind, Severity, TimelineEntry};
@@ -42,6 +42,9 @@ pub struct Odds {
     pub plain: Interval,
     /// The number of copies.
     pub copies: u64,
+    /// The number of inconclusive runs. If there are any, `estimate` is only a lower bound.
+    #[doc(hidden)]
+    pub inconclusive: u64,
     /// The first run with each kind of failure.
     pub examples: Vec<Example>,
     /// The number and the cost of the runs.
@@ -66,7 +69,7 @@ struct Run {
     settings: Settings,
     /// For each warning sign, the first instant after it.
     signs: Vec<WallTime>,
-    fails: bool,
+    verdict: Verdict,
 }
 
 impl Path for Run {
@@ -75,7 +78,7 @@ impl Path for Run {
     }
 
     fn fails(&self) -> bool {
-        self.fails
+        self.verdict == Verdict::Fail
     }
 }
 
@@ -113,27 +116,30 @@ pub fn estimate(
 ) -> Result<Odds, String> {
     let scenario = runs.scenario();
     let mut examples = BTreeMap::new();
+    let mut inconclusive = 0;
     let mut execute = |what: &str, starts: Vec<(Settings, u64)>| -> Result<Vec<Run>, String> {
         let query = |(settings, seed)| RunQuery::new(settings, seed, Extent::UntilSeverity(target));
         let queries: Vec<RunQuery> = starts.into_iter().map(query).collect();
         let rows = runs.execute(what, &queries)?;
         let run = |(query, row): (RunQuery, Arc<RunSummary>)| {
             let found = failure(&row, target);
-            let fails = found.is_some();
+            let verdict = runs.judge_by(&row, found.is_some());
+            inconclusive += u64::from(verdict == Verdict::Undetermined);
             if let Some(found) = found {
                 examples.entry(found).or_insert_with(|| row.replay.clone());
             }
             let signs = signs(scenario, &row.timeline);
-            Run { seed: query.seed, settings: query.settings, signs, fails }
+            Run { seed: query.seed, settings: query.settings, signs, verdict }
         };
         Ok(queries.into_iter().zip(rows).map(run).collect())
     };
     let first = execute("seeds", seeds.clone().map(|seed| (settings.clone(), seed)).collect())?;
-    let plain = wilson(first.iter().filter(|run| run.fails).count() as u64, first.len() as u64);
+    let conclusive = first.iter().filter(|run| run.verdict != Verdict::Undetermined).count();
+    let plain = wilson(first.iter().filter(|run| run.fails()).count() as u64, conclusive as u64);
     let deal = |n| first.iter().skip(n).step_by(POPULATIONS as usize).cloned().collect();
     let populations = (0..first.len().min(POPULATIONS as usize)).map(deal).collect();
     let mut copies = 0;
-    let estimate = splitting::estimate(populations, WEIGHT_MIN, seeds.start, |splits| {
+    let mut estimate = splitting::estimate(populations, WEIGHT_MIN, seeds.start, |splits| {
         copies += splits.len() as u64;
         let start = |Split { parent, level, luck, .. }: &Split<'_, Run>| {
             let settings =
@@ -142,7 +148,19 @@ pub fn estimate(
         };
         execute("copies", splits.iter().map(start).collect::<Result<_, String>>()?)
     })?;
+    if inconclusive > 0 {
+        estimate.interval = estimate.interval.map(|(low, _)| (low, 1.0));
+    }
     let examples = examples.into_iter().map(|(failure, replay)| Example { failure, replay });
     let (scenario, examples) = (scenario.name.clone(), examples.collect());
-    Ok(Odds { scenario, target, estimate, plain, copies, examples, stats: runs.stats() })
+    Ok(Odds {
+        scenario,
+        target,
+        estimate,
+        plain,
+        copies,
+        inconclusive,
+        examples,
+        stats: runs.stats(),
+    })
 }

@@ -235,9 +235,13 @@ pub(super) fn search(
             schedule = named;
         }
     }
-    let mut search = search_schedule(plan, seed, &schedule, |changed| {
-        Ok(failure(&*run(changed, seed)?, plan.target))
-    })?;
+    let mut search = search_schedule(
+        plan,
+        seed,
+        &schedule,
+        |row| failure(row, plan.target),
+        |changed| run(changed, seed),
+    )?;
     if let Some(Finding { failure: found, injections, repeats, .. }) = &mut search.found
         && !is_known
     {

@@ -223,13 +223,23 @@ pub fn fuzz_seed_after(
         return with_whole_run(plan, search, open);
     }
     let (schedule, first) = (Schedule::draw(&plan.scenario, seed), OnceCell::new());
-    let search = search_schedule(plan, seed, &schedule, |changed| {
-        let row = execute(plan, &open(changed, seed)?, seed)?;
-        first.get_or_init(|| Arc::clone(&row));
-        Ok(failure(&row, plan.target))
-    })?;
+    let search = search_schedule(
+        plan,
+        seed,
+        &schedule,
+        |row| failure(row, plan.target),
+        |changed| {
+            let row = execute(plan, &open(changed, seed)?, seed)?;
+            first.get_or_init(|| Arc::clone(&row));
+            Ok(row)
+        },
+    )?;
     let attempts = attempts::of(plan, &schedule, first.get().expect("the whole schedule has run"))?;
-    with_whole_run(plan, Search { attempts, ..search }, open)
+    with_whole_run(
+        plan,
+        Search { attempts, ..search }.with_gaps(first.get().map(Arc::as_ref)),
+        open,
+    )
 }
 
 /// Runs a simple schedule. `seed` must have passed [`check_baseline`], which shows that a finding is minimal.
@@ -277,23 +287,24 @@ pub(super) fn with_whole_run(
     Ok(search)
 }
 
-/// Runs a schedule, and shrinks it if it fails. `run` returns the failure of a changed scenario.
+/// Runs a schedule, and shrinks it if it fails. `run` executes a changed scenario.
 pub(super) fn search_schedule(
     plan: &Plan,
     seed: u64,
     schedule: &Schedule,
-    run: impl Fn(&Arc<Scenario>) -> Result<Option<Failure>, String>,
+    failure_of: impl Fn(&RunSummary) -> Option<Failure>,
+    run: impl Fn(&Arc<Scenario>) -> Result<Arc<RunSummary>, String>,
 ) -> Result<Search, String> {
     let Plan { source, scenario, budget, .. } = plan;
     let mut runs = 0;
-    let mut evaluate = |faults: &Faults| -> Result<Option<Failure>, String> {
+    let mut evaluate = |faults: &Faults| -> Result<Arc<RunSummary>, String> {
         let some = schedule.only(faults.iter().copied());
         let (_, changed) = some.apply_to(source, scenario)?;
         runs += 1;
         run(&Arc::new(changed))
     };
     let all: Faults = (0..schedule.injections.len()).collect();
-    let found = match evaluate(&all)? {
+    let found = match failure_of(&*evaluate(&all)?) {
         None => None,
         Some(wanted) => {
             let mut error = None;
@@ -302,12 +313,13 @@ pub(super) fn search_schedule(
                 if *faults == all {
                     return Ok(Verdict::Fail);
                 }
-                let result = evaluate(faults).map_err(|why| {
+                let row = evaluate(faults).map_err(|why| {
                     error = Some(why);
                     StopReason::Interrupted
                 })?;
-                let is_same = result.is_some_and(|failure| is_same_failure(&failure, &wanted));
-                Ok(if is_same { Verdict::Fail } else { Verdict::Safe })
+                let is_same =
+                    failure_of(&row).is_some_and(|failure| is_same_failure(&failure, &wanted));
+                Ok(row.verdict(is_same))
             });
             if let Some(why) = error {
                 return Err(why);
@@ -347,13 +359,15 @@ pub(super) fn search_schedule(
     })
 }
 
-/// Checks that the scenario is healthy without injections.
+/// Checks that the scenario does not fail without injections. `runs` records an inconclusive run.
 ///
 /// # Errors
 /// It fails, or cannot run.
 pub fn check_baseline(plan: &Plan, seed: u64, runs: &Runs) -> Result<(), String> {
     let row = execute(plan, runs, seed)?;
-    match failure(&row, plan.target) {
+    let found = failure(&row, plan.target);
+    runs.judge_by(&row, found.is_some());
+    match found {
         None => Ok(()),
         Some(Failure::Severity(_) | Failure::Lasting(_)) => {
             let is_open = row.stopped_at.is_some() && row.severity < Severity::Total;

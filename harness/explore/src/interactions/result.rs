@@ -55,6 +55,8 @@ pub struct Single {
     pub has_effect: bool,
     /// Whether it causes an outage or a violation. Such a candidate is not paired.
     pub is_outage: bool,
+    /// Why a check of its run has no result.
+    pub inconclusive: Vec<String>,
 }
 
 /// The comparison of the four runs of a pair with one seed.
@@ -74,7 +76,9 @@ pub struct Trial {
     pub severity: Severity,
     /// The checkers that fail only with both.
     pub violations: Vec<String>,
-    /// Why a check of the run with both has no result.
+    /// The checkers that fail with both, if a run that lacks a candidate is inconclusive.
+    pub unattributed_violations: Vec<String>,
+    /// Why a check in one of the four runs has no result.
     pub inconclusive: Vec<String>,
     /// Whether the excess is large enough, or there is such a violation.
     pub interacts: bool,
@@ -94,6 +98,9 @@ pub struct Cell {
     pub trial: Trial,
     /// The path for the pair's scenario file.
     pub file: PathBuf,
+    /// The usual path, if the user has edited the file there.
+    #[serde(skip)]
+    pub edited: Option<PathBuf>,
 }
 
 /// A top pair that was repeated with fresh seeds.
@@ -141,7 +148,14 @@ impl Trial {
         let excess = round(loss_both - alone);
         let known = || [baseline, first, second].into_iter().flat_map(|it| &it.violations);
         let new = both.violations.iter().filter(|it| known().all(|old| old.checker != it.checker));
-        let violations = distinct(new.map(|it| it.checker.to_string()));
+        let new = distinct(new.map(|it| it.checker.to_string()));
+        let controls = [baseline, first, second];
+        let (violations, unattributed_violations) =
+            match controls.iter().all(|it| it.inconclusive.is_empty()) {
+                true => (new, Vec::new()),
+                false => (Vec::new(), new),
+            };
+        let reasons = [both].into_iter().chain(controls).flat_map(|it| it.inconclusive.clone());
         Trial {
             seed: both.seed,
             loss_first,
@@ -151,7 +165,8 @@ impl Trial {
             severity: both.severity,
             interacts: !violations.is_empty() || excess >= min_excess.max(alone * EXCESS_SHARE_MIN),
             violations,
-            inconclusive: both.inconclusive.clone(),
+            unattributed_violations,
+            inconclusive: distinct(reasons),
         }
     }
 
@@ -168,10 +183,29 @@ impl Finding {
         self.confirmations.iter().filter(|it| it.interacts).count()
     }
 
+    /// Returns the number of fresh seeds that show whether the pair interacts.
+    pub fn conclusive_seeds(&self) -> usize {
+        self.confirmations.iter().filter(|it| it.interacts || it.inconclusive.is_empty()).count()
+    }
+
     /// Whether most fresh seeds agree. A violation is never noise, so it needs only to replay.
     pub(super) fn is_confirmed(&self) -> bool {
         let trial = &self.cell.trial;
         !trial.violations.is_empty()
-            || trial.interacts && 2 * self.confirmed_seeds() > self.confirmations.len()
+            || trial.interacts && 2 * self.confirmed_seeds() > self.conclusive_seeds()
     }
+}
+
+#[test]
+fn violation_is_no_interaction_if_one_half_alone_is_inconclusive() {
+    use harness_scenario::outcome::{Violation, fixtures};
+
+    let request = fixtures::request();
+    let passed = crate::story::summarize(&request.scenario, &fixtures::outcome(&request));
+    let open = RunSummary { inconclusive: vec!["no read".to_owned()], ..passed.clone() };
+    let failed = RunSummary { violations: vec![Violation::default()], ..passed.clone() };
+    assert!(Trial::of([&passed, &passed, &passed, &failed], 10.0).interacts);
+    let trial = Trial::of([&passed, &open, &passed, &failed], 10.0);
+    assert!(!trial.interacts && trial.unattributed_violations.len() == 1);
+    assert_eq!(trial.inconclusive, ["no read"]);
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::saved_scenario;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 
@@ -100,6 +101,7 @@ pub fn search(
             severity: run.severity,
             has_effect: run.steps.iter().any(|it| it.factor == factor && it.result.may_matter()),
             is_outage: run.severity >= Severity::Partial || !run.violations.is_empty(),
+            inconclusive: run.inconclusive.clone(),
         }
     }));
 
@@ -108,14 +110,19 @@ pub fn search(
     let (tried, untried) = order.pairs.split_at(budget.min(order.pairs.len()));
     let keys = tried.iter().flat_map(|&[a, b]| [[None, Some(b)], [Some(a), Some(b)]]);
     rows.extend(execute("pairs", Vec::from_iter(BTreeSet::from_iter(keys)))?);
-    let mut cells = Vec::from_iter(tried.iter().map(|&[a, b]| {
+    let mut cells = Vec::new();
+    for &[a, b] in tried {
         let keys = [[None, None], [Some(a), None], [None, Some(b)], [Some(a), Some(b)]];
         let pair = [&candidates[a], &candidates[b]];
         let [first, second] = pair.map(Candidate::name);
         let trial = Trial::of(keys.map(|key| &*rows[&key]), options.min_excess);
-        let file = options.directory.join(file_stem(pair) + ".toml");
-        Cell { first, second, candidates: [a, b], trial, file }
-    }));
+        let usual = options.directory.join(file_stem(pair) + ".toml");
+        let file = saved_scenario::free_path(&usual, &stage.pair(pair).text).map_err(|error| {
+            SearchError::Invalid(format!("--cache {}: {error}", usual.display()))
+        })?;
+        let edited = (file != usual).then_some(usual);
+        cells.push(Cell { first, second, candidates: [a, b], trial, file, edited });
+    }
     cells.sort_by(|a, b| a.trial.rank(&b.trial));
 
     let (findings, unconfirmed) = confirm_top(stage, candidates, &cells, options, open)?;

@@ -129,6 +129,7 @@ fn window_follows_the_last_step_and_settings_carry_over() {
 fn every_pair_of_kinds_runs_in_both_orders_before_targets_vary() {
     let all = select(&stage("ordinary-day", "", &[]), "", "", 6).expect("candidates").candidates;
     let single = |it: &Candidate| Single {
+        inconclusive: Vec::new(),
         candidate: it.clone(),
         loss: if it.target.starts_with("node") { 1.0 } else { 0.0 },
         severity: Severity::Ok,

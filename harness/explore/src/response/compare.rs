@@ -6,6 +6,9 @@
 //! the best policy is also compared with the second best. Recovery curves are Kaplan-Meier
 //! estimates: an outage that outlasts its run is censored, and a run without an outage recovers at
 //! 0 s.
+//!
+//! A policy with only inconclusive runs is not ranked. Any other inconclusive run removes its seed for
+//! all policies, so that the runs stay paired.
 
 use std::sync::Arc;
 
@@ -117,7 +120,8 @@ pub struct PolicyComparison {
 /// Runs every policy with those of `seeds` for which the scenario's rare event occurs.
 ///
 /// # Errors
-/// As [`Runs::execute`], or a policy is invalid, or the rare event occurs with no seed.
+/// As [`Runs::execute`], or a policy is invalid, or the rare event occurs with no seed, or no
+/// seed has conclusive runs.
 pub fn compare_policies(
     runs: &Runs,
     base: &Settings,
@@ -127,22 +131,40 @@ pub fn compare_policies(
     let scenario = runs.scenario().clone();
     let settings: Vec<Settings> =
         policies.iter().map(|policy| policy.settings(&scenario, base)).collect::<Result<_, _>>()?;
-    let (chosen, how) = choose(runs, base, seeds)?;
+    let (chosen, mut how) = choose(runs, base, seeds)?;
     let query = |settings: &Settings| {
         let settings = settings.clone();
         chosen.iter().map(move |seed| RunQuery::new(settings.clone(), *seed, Extent::FullRun))
     };
     let queries: Vec<RunQuery> = settings.iter().flat_map(query).collect();
     let rows = runs.execute("policies", &queries)?;
-    let by_policy: Vec<&[Arc<RunSummary>]> = rows.chunks(chosen.len()).collect();
-    let mut standings: Vec<PolicyResult> = policies
+    let mut entrants = Vec::from_iter(policies.iter().zip(rows.chunks(chosen.len())));
+    let reference = entrants[0].1;
+    entrants.retain(|(_, rows)| runs.share(rows, Severity::Total).runs > 0);
+    let mut common = runs.pair(reference, reference, Severity::Total);
+    for (_, rows) in &entrants {
+        common = runs.pair(&common.select(reference), &common.select(rows), Severity::Total);
+    }
+    if common.seeds.is_empty() {
+        let example = runs.inconclusive_runs().remove(0);
+        return Err(format!(
+            "cannot compare the policies: every seed has an inconclusive run: {}\n{}",
+            example.reasons.join("; "),
+            example.replay
+        ));
+    }
+    if common.seeds.len() < chosen.len() {
+        how += &format!(", except {} with an inconclusive run", chosen.len() - common.seeds.len());
+    }
+    let by_policy = Vec::from_iter(entrants.iter().map(|(_, rows)| common.select(rows)));
+    let mut standings: Vec<PolicyResult> = entrants
         .iter()
         .zip(&by_policy)
-        .map(|(policy, rows)| policy_result(policy, rows, by_policy[0]))
+        .map(|((policy, _), rows)| policy_result(policy, rows, &by_policy[0]))
         .collect();
     adjust(&mut standings);
     let mut ranked: Vec<(PolicyResult, &[Arc<RunSummary>])> =
-        standings.into_iter().zip(by_policy).collect();
+        standings.into_iter().zip(by_policy.iter().map(Vec::as_slice)).collect();
     ranked.sort_by(|(a, _), (b, _)| a.lost_seconds.total_cmp(&b.lost_seconds));
     let best_p =
         ranked.get(1).map(|(_, second)| sign_flip(&paired_differences(second, ranked[0].1)));
@@ -150,7 +172,7 @@ pub fn compare_policies(
         scenario: scenario.name.clone(),
         text: scenario.text(),
         build: runs.build(),
-        seeds: chosen,
+        seeds: common.seeds,
         chosen: how,
         assumptions: assumptions(&scenario, base),
         against: policies[0].name.clone(),

@@ -50,7 +50,7 @@ impl VariantResult {
 pub type OpenRuns<'o, 'm> = &'o dyn Fn(&Arc<Scenario>) -> Result<Runs<'m>, String>;
 
 /// Runs every variant with `seeds` and sorts the results by loss, the largest first. Saves changed
-/// scenarios in `folder`. Skips variants with forbidden settings.
+/// scenarios in `folder`. Skips variants with forbidden settings, and seeds with an inconclusive run.
 ///
 /// # Errors
 /// As [`Runs::execute`], or a file cannot be written.
@@ -88,20 +88,17 @@ pub fn evaluate_variants<'m>(
             Some((source, changed)) => {
                 let path =
                     folder.join(format!("{}-{:08x}.toml", scenario.name, changed.hash as u32));
-                std::fs::create_dir_all(folder)
-                    .and_then(|()| harness_env::real::replace_file(&path, &source.text))
+                let path = crate::saved_scenario::save(&path, &source.text)
                     .map_err(|error| format!("{}: {error}", path.display()))?;
                 let rows =
                     open(changed)?.execute(&describe(&variant), &queries(&variant.settings))?;
-                let seed = seeds.first().copied().unwrap_or_default();
                 let set = variant.settings.to_arguments(changed);
-                (
-                    rows,
-                    format!(
-                        "anatomy run {} --seed {seed}{set}",
-                        escape::shell(&path.to_string_lossy())
-                    ),
-                )
+                let file = escape::shell(&path.to_string_lossy());
+                let replay = |seed: u64| format!("anatomy run {file} --seed {seed}{set}");
+                let rows = rows.iter().map(|row| {
+                    Arc::new(RunSummary { replay: replay(row.seed), ..RunSummary::clone(row) })
+                });
+                (rows.collect(), replay(seeds.first().copied().unwrap_or_default()))
             }
         };
         let key = digests(&rows);
@@ -112,6 +109,11 @@ pub fn evaluate_variants<'m>(
             same.same_as.push(describe(&variant));
             continue;
         }
+        let paired = runs.pair(&original, &rows, Severity::Total);
+        if paired.seeds.is_empty() {
+            continue;
+        }
+        let [original, rows] = [&original, &rows].map(|all| paired.select(all));
         let total = rows.iter().filter(|row| row.reaches(Severity::Total)).count() as u64;
         results.insert(
             key,

@@ -413,6 +413,8 @@ fn variants_with_the_same_runs_are_reported_once_sorted_by_loss() {
     let all = variants(&source, &scenario, &scenario.defaults()).len();
     assert!(results.len() < named && named < all, "{} {named} {all}", results.len());
     let written = std::fs::read_dir(&texts).expect("the changed scenarios");
+    let written = written
+        .filter(|it| it.as_ref().expect("an entry").path().extension() == Some("toml".as_ref()));
     let read =
         written.map(|entry| scenario::find(&entry.expect("a file").path().to_string_lossy()));
     let read: Vec<_> = read.collect::<Result<_, _>>().expect("valid files");

@@ -15,6 +15,7 @@ use super::progress::ProgressReporter;
 use super::query::{Extent, RunQuery};
 use super::run_cache::RunCache;
 use super::summary::RunSummary;
+use super::verdict::InconclusiveRun;
 use super::{equivalence, families, luck_search};
 use crate::sweep::RunKey;
 use harness_env::Lock;
@@ -62,6 +63,7 @@ pub struct Runs<'a> {
     progress: &'a dyn ProgressReporter,
     stats: Lock<RunStats>,
     skipped: Lock<BTreeSet<String>>,
+    pub(super) inconclusive: Lock<BTreeSet<InconclusiveRun>>,
     focus: Lock<Option<Subject>>,
 }
 
@@ -77,7 +79,19 @@ impl<'a> Runs<'a> {
         let (cache, stats, skipped) = (Lock::new(cache), Lock::default(), Lock::default());
         let (run, run_family, luck_tries) = (Box::new(run), None, None);
         let focus = Lock::default();
-        Runs { cache, scenario, run, run_family, luck_tries, jobs, progress, stats, skipped, focus }
+        Runs {
+            cache,
+            scenario,
+            run,
+            run_family,
+            luck_tries,
+            jobs,
+            progress,
+            stats,
+            skipped,
+            inconclusive: Lock::default(),
+            focus,
+        }
     }
 
     /// Executes runs with a common beginning with `run_family`. This changes no result.

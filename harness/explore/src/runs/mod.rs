@@ -18,6 +18,7 @@ pub mod run_cache;
 #[doc(hidden)]
 pub mod seed_search;
 pub mod summary;
+mod verdict;
 
 #[cfg(test)]
 mod family_tests;
@@ -32,3 +33,6 @@ pub use progress::{NoProgress, ProgressReporter, RunCounter};
 pub use query::{Extent, RunQuery};
 pub use run_cache::RunCache;
 pub use summary::RunSummary;
+#[doc(hidden)]
+pub use verdict::InconclusiveRun;
+pub(crate) use verdict::PairedSeeds;

@@ -198,7 +198,7 @@ impl RunSummary {
     }
 
     /// Whether the run reached a severity or, under [`Runs::with_focus`](super::Runs::with_focus), has
-    /// the outage.
+    /// the outage. `false` is not a pass: the run can be inconclusive.
     pub fn reaches(&self, severity: Severity) -> bool {
         self.focus.map_or(self.severity >= severity, |since| since.is_some())
     }

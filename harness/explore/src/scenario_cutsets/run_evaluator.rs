@@ -5,7 +5,7 @@
 //! seed passes as safe once in four times. So new seeds check the result
 //! ([`super::confirmation`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::factors::FactorSpace;
@@ -14,7 +14,7 @@ use harness_analysis::cutsets::{
     CellEvaluator, CutSetSearchResult, Forecast, Options, SampledEvaluator, Sampler, Sampling, Set,
     StopReason, search,
 };
-use harness_analysis::stats::{Finding, Sprt, Verdict};
+use harness_analysis::stats::{Finding, Interval, Sprt, Verdict};
 use harness_scenario::outcome::Severity;
 
 /// Tells a share of failures of at most 10 % from one of at least 90 %, with at most 12 runs.
@@ -33,6 +33,10 @@ pub struct RunEvaluator<'r, 'm> {
     seeds: BTreeMap<Set, Seeds>,
     /// The number of seeds that the search has used for each cell.
     used: BTreeMap<Set, usize>,
+    /// The runs of the current search, including those that only filled idle cores.
+    sampled: BTreeMap<Set, Vec<Arc<RunSummary>>>,
+    /// The cells that had an inconclusive run.
+    inconclusive: BTreeSet<Set>,
     /// Results that include new seeds. They replace those of the sequential test.
     revised: BTreeMap<Set, Finding>,
     /// Whether a search stops at the first cell that its runs leave undetermined.
@@ -58,6 +62,8 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
             conditioned,
             seeds: BTreeMap::new(),
             used: BTreeMap::new(),
+            sampled: BTreeMap::new(),
+            inconclusive: BTreeSet::new(),
             revised: BTreeMap::new(),
             stops_if_undetermined: false,
             error: None,
@@ -82,6 +88,25 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
     /// Returns whether new seeds have changed the result of a cell.
     pub(super) fn is_revised(&self, cell: Set) -> bool {
         self.revised.contains_key(&cell)
+    }
+
+    /// Returns the cells that had an inconclusive run.
+    pub(super) fn inconclusive_cells(&self) -> &BTreeSet<Set> {
+        &self.inconclusive
+    }
+
+    /// Returns how many seeds of a cell it took to get `counted` conclusive runs.
+    pub(super) fn tried_seeds(&self, cell: Set, counted: usize) -> usize {
+        let used = self.used.get(&cell).filter(|_| self.inconclusive.contains(&cell));
+        used.map_or(counted, |used| counted.max(*used))
+    }
+
+    fn judge(&mut self, cell: Set, rows: &[Arc<RunSummary>]) -> Interval {
+        let share = self.runs.share(rows, self.target);
+        if share.runs < rows.len() as u64 {
+            self.inconclusive.insert(cell);
+        }
+        share
     }
 
     /// Searches for cut sets. `runs_after` estimates how many runs follow a search with this result.
@@ -112,6 +137,10 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
         };
         let result = search(factors, &mut observed, options);
         let used = observed.sampled.into_used();
+        // Unused runs are not listed as inconclusive, because they depend on the number of jobs.
+        for (cell, rows) in std::mem::take(&mut self.sampled) {
+            self.judge(cell, &rows[..used.get(&cell).copied().unwrap_or(0)]);
+        }
         self.used.extend(used);
         runs.expect_runs(runs_after(&result));
         self.error.take().map_or(Ok(result), Err)
@@ -181,14 +210,13 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
         // Seeds with the rare event differ between cells, and each costs several runs: take the
         // next ones. Otherwise all cells share their seeds, so skip the most that any cell can have
         // used.
-        let from = if rare { used } else { self.test.stricter().cap as usize };
+        let from = if rare { used } else { used.max(self.test.stricter().cap as usize) };
         let mut count = min_seeds;
         loop {
             let seeds = self.select_seeds(cell, from + count)?.seeds;
             let fresh: Vec<u64> = seeds.into_iter().skip(from).collect();
             let rows = self.execute("confirmation with new seeds", cell, &fresh)?;
-            let hits = rows.iter().filter(|row| row.reaches(self.target)).count() as u64;
-            let runs = rows.len() as u64;
+            let Interval { hits, runs, .. } = self.judge(cell, &rows);
             let verdict = self.test.verdict(hits, runs).unwrap_or(Verdict::Undetermined);
             let is_last = count as u64 >= self.test.cap || fresh.len() < count;
             if verdict != Verdict::Undetermined || is_last {
@@ -241,7 +269,7 @@ impl<S: Sampler> CellEvaluator for ObservedEvaluator<'_, '_, '_, S> {
             Some(finding) => *finding,
             None => self.sampled.test(cell, sampling, next)?,
         };
-        // A forbidden cell is undetermined without runs.
+        // A forbidden or inconclusive cell is undetermined without runs.
         if self.stops_if_undetermined
             && finding.verdict == Verdict::Undetermined
             && finding.runs > 0
@@ -266,9 +294,16 @@ impl Sampler for RunEvaluator<'_, '_> {
     }
 
     fn run(&mut self, batch: &[(Set, u64)]) -> Result<Vec<bool>, StopReason> {
+        Ok(self.verdicts(batch)?.into_iter().map(|verdict| verdict == Verdict::Fail).collect())
+    }
+
+    fn verdicts(&mut self, batch: &[(Set, u64)]) -> Result<Vec<Verdict>, StopReason> {
         let queries: Vec<RunQuery> =
             batch.iter().map(|(cell, seed)| self.query(*cell, *seed)).collect();
         let rows = self.or_stop(self.runs.execute("search cells", &queries))?;
-        Ok(rows.iter().map(|row| row.reaches(self.target)).collect())
+        for ((cell, _), row) in batch.iter().zip(&rows) {
+            self.sampled.entry(*cell).or_default().push(Arc::clone(row));
+        }
+        Ok(rows.iter().map(|row| row.verdict(row.reaches(self.target))).collect())
     }
 }

@@ -242,8 +242,9 @@ fn report(
     let cell = cell_of(cut, barriers);
     let hits = cut.support.iter().map(|one| one.finding.hits).sum();
     let seen: u64 = cut.support.iter().map(|one| one.finding.runs).sum();
-    let seeds = evaluator.select_seeds(cell, (seen as usize).max(1))?.seeds;
-    let seeds: Vec<u64> = seeds.into_iter().take((seen as usize).max(1)).collect();
+    let tried = evaluator.tried_seeds(cell, seen as usize).max(1);
+    let seeds = evaluator.select_seeds(cell, tried)?.seeds;
+    let seeds: Vec<u64> = seeds.into_iter().take(tried).collect();
     let rows = evaluator.execute("cut sets", cell, &seeds)?;
     let failing = rows.iter().find(|row| row.reaches(plan.target));
     let fresh = evaluator.confirm(cell, plan.fresh)?;
@@ -283,7 +284,8 @@ fn minimal_fixes(plan: &Plan, space: &FactorSpace, cuts: &[Literals]) -> Vec<fix
     fixes::plan(cuts, cost, LIMIT).fixes
 }
 
-/// Returns the fixes that new seeds do not refute, with every other factor harmful.
+/// Returns the fixes that new seeds do not refute, with every other factor harmful. After an
+/// inconclusive run, a cut set can have a condition that only makes the failure visible, so every fix is tested.
 fn find_fixes(
     plan: &Plan,
     space: &FactorSpace,
@@ -296,10 +298,14 @@ fn find_fixes(
     for (n, fix) in minimal_fixes(plan, space, &cuts).iter().enumerate() {
         let cell = (worst - fix.changes.present()) | fix.changes.absent();
         // The new seeds of a maximal safe set are in the cache.
-        let is_tested = n < CONFIRMED_FIXES || result.safe.iter().any(|safe| safe.cell == cell);
+        let is_tested = n < CONFIRMED_FIXES
+            || !evaluator.inconclusive_cells().is_empty()
+            || result.safe.iter().any(|safe| safe.cell == cell);
         let fresh = is_tested.then(|| evaluator.confirm(cell, plan.fresh)).transpose()?;
         let replication = fresh.map(|found| Replication::of(&found, Verdict::Safe, &plan.test));
-        if replication == Some(Replication::Refuted) {
+        let is_unknown = replication == Some(Replication::Undecided)
+            && evaluator.inconclusive_cells().contains(&cell);
+        if is_unknown || replication == Some(Replication::Refuted) {
             continue;
         }
         reports.push(Fix {

@@ -13,6 +13,7 @@ use super::{LastMoment, Prevention};
 use crate::counterfactual::opposite_level::with;
 use crate::counterfactual::removal::{is_repair, planned};
 use crate::runs::RunSummary;
+use harness_analysis::stats::Verdict;
 use harness_env::WallTime;
 use harness_scenario::outcome::StepOutcome;
 use harness_scenario::recipe::{Change, Effect};
@@ -54,6 +55,11 @@ pub(super) fn last_moments(futures: &Futures) -> Result<Vec<LastMoment>, String>
             }
         }
     }
+    // Inconclusive runs have limited the bisection, but do not show that an action is too late.
+    for search in &mut searches {
+        search.tried.retain(|_, row| futures.judge(row) != Verdict::Undetermined);
+    }
+    searches.retain(|search| !search.tried.is_empty());
     searches.iter().map(|search| search.conclude(futures)).collect()
 }
 
@@ -116,7 +122,7 @@ impl Search {
 
     /// Returns the last instant at which the action helps, and the next tried one.
     fn ends(&self, futures: &Futures) -> Option<(WallTime, Option<WallTime>)> {
-        let (last, _) = self.tried.iter().rfind(|(_, row)| !row.reaches(futures.target))?;
+        let (last, _) = self.tried.iter().rfind(|(_, row)| futures.judge(row) == Verdict::Safe)?;
         Some((*last, self.tried.keys().copied().find(|at| at > last)))
     }
 

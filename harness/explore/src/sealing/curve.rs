@@ -4,7 +4,7 @@
 //! each instant, and at all of its two ends. If one of those escapes at the later end, it continues from there with
 //! all futures. Further bisections locate earlier rises.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::SCREENING_FUTURES;
 use harness_analysis::stats::Interval;
@@ -25,8 +25,11 @@ pub(super) fn measure(
 ) -> Result<BTreeMap<u64, Interval>, String> {
     let mut shares = BTreeMap::from([(0, share(0, futures)?)]);
     let mut screening = SCREENING_FUTURES.min(futures);
-    while let Some((second, count)) = next(&shares, last, screening, futures) {
+    // A share omits inconclusive futures, so its size does not tell whether all were executed.
+    let mut complete = BTreeSet::from([0]);
+    while let Some((second, count)) = next(&shares, &complete, last, screening, futures) {
         let found = share(second, count)?;
+        complete.extend((count == futures).then_some(second));
         let before = shares.insert(second, found);
         if before.is_some_and(|few| few.hits == few.runs) && found.hits < found.runs {
             screening = futures;
@@ -38,11 +41,12 @@ pub(super) fn measure(
 /// Returns the next second and the number of its futures.
 fn next(
     shares: &BTreeMap<u64, Interval>,
+    complete: &BTreeSet<u64>,
     last: u64,
     screening: usize,
     futures: usize,
 ) -> Option<(u64, usize)> {
-    let is_full = |second: &u64| shares[second].runs >= futures as u64;
+    let is_full = |second: &u64| complete.contains(second);
     let (&open, _) = shares.iter().rfind(|(_, share)| share.hits < share.runs)?;
     let sealed = shares.range(open + 1..).next().map(|(second, _)| *second);
     // The second after the last one stands for the end of the run.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{ActorLuck, Moment, SCREENING_FUTURES};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
-use harness_analysis::stats::{Interval, wilson};
+use harness_analysis::stats::{Interval, Verdict};
 use harness_env::WallTime;
 use harness_scenario::outcome::Severity;
 use harness_scenario::recipe::{Change, Effect};
@@ -84,9 +84,13 @@ impl<'r, 'm> Futures<'r, 'm> {
         self.runs.execute(what, &queries)
     }
 
-    /// Returns the share of runs that reach the severity.
+    /// Returns the share of conclusive runs that reach the severity.
     pub fn share(&self, rows: &[Arc<RunSummary>]) -> Interval {
-        wilson(rows.iter().filter(|row| row.reaches(self.target)).count() as u64, rows.len() as u64)
+        self.runs.share(rows, self.target)
+    }
+
+    pub fn judge(&self, row: &RunSummary) -> Verdict {
+        self.runs.judge(row, self.target)
     }
 
     /// Executes the first `count` futures of an instant.
@@ -94,7 +98,7 @@ impl<'r, 'm> Futures<'r, 'm> {
         let at = self.instant(second);
         let rows =
             self.execute("futures", (1..=count as u64).map(|n| vec![Change::luck(at, n)]))?;
-        let escape = rows.iter().find(|row| !row.reaches(self.target));
+        let escape = rows.iter().find(|row| self.judge(row) == Verdict::Safe);
         let escape = escape.map(|row| row.replay.clone());
         Ok(Moment { at: self.offset(at), share: self.share(&rows), escape })
     }
@@ -120,7 +124,7 @@ impl<'r, 'm> Futures<'r, 'm> {
         let escaping: Vec<String> = escaping.into_iter().map(|one| one.actor).collect();
         let mut found = measure(&escaping, self.count)?;
         found.sort_by_key(|one| one.share.hits);
-        found.extend(others);
+        found.extend(others.into_iter().filter(|one| one.share.runs > 0));
         Ok(found)
     }
 }

@@ -14,6 +14,8 @@ mod futures;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::runs::{Extent, RunQuery, Runs};
@@ -38,7 +40,7 @@ pub struct Sealing {
     pub outage: Option<OutagePeriod>,
     /// The number of futures of an instant that a conclusion rests on.
     pub futures: u64,
-    /// The tried instants, in order.
+    /// The tried instants that have a conclusive future, in order.
     pub instants: Vec<Moment>,
     /// For each actor, the futures from the last open instant in which only its luck differs.
     pub actors: Vec<ActorLuck>,
@@ -146,11 +148,15 @@ pub fn find(
         return Ok(None);
     }
     let all = Futures::new(runs, settings, &base, target, futures);
+    let mut counts = BTreeMap::new();
     let shares = curve::measure(all.last_second(), futures, |second, count| {
+        counts.insert(second, count);
         Ok(all.with_other_luck(second, count)?.share)
     })?;
-    let moments =
-        shares.iter().map(|(second, share)| all.with_other_luck(*second, share.runs as usize));
+    let moments = shares
+        .iter()
+        .filter(|(_, share)| share.runs > 0)
+        .map(|(second, _)| all.with_other_luck(*second, counts[second]));
     let open = shares.iter().rfind(|(_, share)| share.hits < share.runs);
     Ok(Some(Sealing {
         digest: base.digest.clone(),

@@ -33,6 +33,10 @@ fn world(request: &Request) -> Result<Outcome, String> {
 }
 
 fn found(target: Severity) -> Option<Sealing> {
+    found_in(world, target)
+}
+
+fn found_in(world: harness_scenario::Runner, target: Severity) -> Option<Sealing> {
     let folder = folder("sealing");
     let cache = RunCache::open(&folder, &monzo(), "build").expect("a cache");
     let runs = Runs::new(cache, world, 2, &NoProgress);
@@ -70,4 +74,15 @@ fn instant_actor_and_last_moments_of_a_known_world_are_found() {
 #[test]
 fn run_below_the_severity_has_no_sealing() {
     assert_eq!(found(Severity::DataLoss), None);
+}
+
+#[test]
+fn inconclusive_future_is_neither_an_escape_nor_a_prevention() {
+    fn unchecked(request: &Request) -> Result<Outcome, String> {
+        Ok(Outcome { inconclusive: vec!["no read".to_owned()], ..world(request)? })
+    }
+    let found = found_in(unchecked, Severity::Total).expect("an outage");
+    assert_eq!(found.last_open(), None);
+    assert_eq!(found.instants[0].share.runs, 2);
+    assert!(!found.actions.is_empty() && found.actions.iter().all(|it| it.last.is_none()));
 }

@@ -64,6 +64,29 @@ pub struct SweepLine {
     pub key: RunKey,
 }
 
+/// A whole line of the file. [`SweepLine`] is an exhaustive public struct, so newer keys are here.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SweepRow {
+    /// The result.
+    #[serde(flatten)]
+    pub line: SweepLine,
+    /// Why the run is inconclusive. Releases up to 0.4.0 did not store it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inconclusive: Vec<String>,
+}
+
+impl SweepRow {
+    /// Whether it is unknown if the run violates an invariant.
+    pub fn is_unchecked(&self) -> bool {
+        self.line.violations.is_empty() && !self.inconclusive.is_empty()
+    }
+
+    /// Whether the run neither passes nor shows any failure.
+    pub fn shows_nothing(&self) -> bool {
+        self.is_unchecked() && self.line.severity == Severity::Ok
+    }
+}
+
 /// The result of a journey, without its buckets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct JourneyLine {

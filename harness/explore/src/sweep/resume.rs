@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use super::line::{RunKey, SweepLine};
+use super::line::{RunKey, SweepLine, SweepRow};
 use crate::formats;
 use harness_scenario::Format;
 
@@ -53,8 +53,10 @@ pub enum ResumeError {
 }
 
 /// The lines of a file, and the file, positioned at its end.
-pub(crate) struct Lines<T> {
+pub struct Lines<T> {
+    /// The lines.
     pub all: Vec<T>,
+    /// The file.
     pub file: File,
 }
 
@@ -126,6 +128,16 @@ fn parse<T: DeserializeOwned>(
 /// # Errors
 /// See [`ResumeError`].
 pub fn read(path: &Path, option: &'static str) -> Result<Vec<SweepLine>, ResumeError> {
+    Ok(read_rows(path, option)?.into_iter().map(|row| row.line).collect())
+}
+
+/// Opens or creates the file of a sweep, and reads all its rows.
+pub fn open_rows(path: &Path) -> Result<Lines<SweepRow>, ResumeError> {
+    lines(path, "--out", "a sweep", formats::ROW)
+}
+
+/// As [`read`], with whole rows.
+pub fn read_rows(path: &Path, option: &'static str) -> Result<Vec<SweepRow>, ResumeError> {
     let io = |error| ResumeError::Io { option, path: path.display().to_string(), error };
     let bytes = std::fs::read(path).map_err(io)?;
     Ok(parse(&bytes, path, option, "a sweep", formats::ROW)?.0)
@@ -147,9 +159,10 @@ pub fn open_matching(
     path: &Path,
     is_wanted: impl Fn(&RunKey) -> bool,
 ) -> Result<ExistingLines, ResumeError> {
-    let Lines { all, file } = lines::<SweepLine>(path, "--out", "a sweep", formats::ROW)?;
+    let Lines { all, file } = open_rows(path)?;
     let count = all.len();
-    let lines: Vec<SweepLine> = all.into_iter().filter(|line| is_wanted(&line.key)).collect();
+    let lines: Vec<SweepLine> =
+        all.into_iter().map(|row| row.line).filter(|line| is_wanted(&line.key)).collect();
     Ok(ExistingLines { others: count - lines.len(), lines, file })
 }
 

@@ -7,9 +7,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Report;
+use crate::terminal::counted;
 use harness_explore::counterfactual::Explanation;
 use harness_explore::formats;
 use harness_explore::response::{PolicyComparison, PolicyResult};
+use harness_explore::runs::InconclusiveRun;
 use harness_explore::scenario_cutsets::CutSetAnalysis;
 use harness_scenario::{Format, Scenario};
 
@@ -24,7 +26,7 @@ pub struct Analyses {
     /// The comparison of operator policies.
     #[serde(rename = "league")]
     pub comparison: Option<PolicyComparison>,
-    /// Files from another build, or for another version of the scenario.
+    /// Caveats: files from another build or scenario version, and files with inconclusive runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
 }
@@ -139,6 +141,8 @@ struct About {
     scenario: String,
     text: String,
     build: String,
+    #[serde(default)]
+    inconclusive_runs: Vec<InconclusiveRun>,
 }
 
 struct Reader<'s> {
@@ -162,7 +166,8 @@ impl Reader<'_> {
         let text = formats::without_mark(&text);
         let version = format.of_json(&String::from_utf8_lossy(text));
         version.map_err(|error| wrong(serde::de::Error::custom(error)))?;
-        let About { scenario, text: of, build } = serde_json::from_slice(text).map_err(wrong)?;
+        let About { scenario, text: of, build, inconclusive_runs } =
+            serde_json::from_slice(text).map_err(wrong)?;
         if scenario != self.scenario.name {
             let wanted = self.scenario.name.clone();
             return Err(AnalysisFileError::Other { option, path, found: scenario, wanted });
@@ -176,6 +181,11 @@ impl Reader<'_> {
         };
         remark("scenario version", &of, &self.scenario.text());
         remark("program build", &build, self.build);
+        if let Some(InconclusiveRun { replay, .. }) = inconclusive_runs.first() {
+            let runs = counted(inconclusive_runs.len(), "inconclusive run");
+            self.remarks
+                .push(format!("{option} {}: leaves out {runs}, such as: {replay}", path.display()));
+        }
         serde_json::from_slice(text).map_err(wrong)
     }
 

@@ -59,8 +59,8 @@ pub fn explained(report: &Report) -> Option<Explained> {
             kind: if one.what.is_empty() { one.kind.name().to_owned() } else { one.what.clone() },
             from: one.from.clone(),
             to: one.to.clone(),
-            severity: one.severity.name(),
-            prevents: found.reaches && !one.reaches,
+            severity: one.result_name(),
+            prevents: found.reaches && one.passes(),
             lost: duration(one.lost_seconds),
             first: one.first.as_ref().map_or("identical run".to_owned(), |first| {
                 format!("{} {}", calendar.date(first.at), calendar.time(first.at))

@@ -57,7 +57,7 @@ fn went_well(report: &Report, impact: &Impact) -> Vec<String> {
         (false, false) => None,
     };
     if let Some(what) =
-        checked.filter(|_| impact.data_errors == Some(0) && report.outcome.violations.is_empty())
+        checked.filter(|_| impact.data_errors == Some(0) && report.outcome.has_passed())
     {
         lessons.push(format!("No acknowledged {what} was lost or repeated."));
     }

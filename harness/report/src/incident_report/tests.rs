@@ -325,7 +325,7 @@ fn analyses_of_another_build_or_scenario_version_are_marked() {
     folder.put("lattice-total.json", &json(&analysis));
     let own = folder.cut_sets().expect("analyses");
     assert!(own.cut_sets.len() == 1 && own.remarks.is_empty(), "{:?}", own.remarks);
-    assert!(!page_of(&own).contains("Outdated analyses"));
+    assert!(!page_of(&own).contains("Limits of the analyses"));
     "0".clone_into(&mut analysis.text);
     "that build".clone_into(&mut analysis.build);
     folder.put("lattice-partial.json", &json(&analysis));
@@ -335,5 +335,5 @@ fn analyses_of_another_build_or_scenario_version_are_marked() {
     let of_build = "program build that build, not this build";
     assert!(text.contains(of_text) && build.contains(of_build), "{:?}", found.remarks);
     let page = page_of(&found);
-    assert!(page.contains("Outdated analyses") && page.contains("that build, not this build"));
+    assert!(page.contains("Limits of the analyses") && page.contains("that build, not this build"));
 }

@@ -25,7 +25,8 @@ pub fn html(found: &Interactions) -> String {
     });
     let cell = |it: &Cell| [wording::pair(it), wording::losses(it), it.file.display().to_string()];
     let single = |it: &Single| {
-        let (candidate, severity) = (&it.candidate, it.severity.name().to_owned());
+        let (candidate, severity) =
+            (&it.candidate, wording::severity(it.severity, &it.inconclusive).to_owned());
         [candidate.name(), wording::seconds(it.loss), severity, candidate.describe()]
     };
     let legend = [1.0, 2.0, 3.0, LEVELS].map(|level| wording::seconds(largest * level / LEVELS));
@@ -57,6 +58,9 @@ fn square(found: &Interactions, kinds: [&str; 2], largest: f64) -> Value {
     let cells = Vec::from_iter(found.cells.iter().filter(|it| is_here(it)));
     let (class, text) = match cells.iter().map(|it| &it.trial).find(|it| it.interacts) {
         None if cells.is_empty() => ("untried".to_owned(), String::new()),
+        None if cells.iter().any(|it| !it.trial.inconclusive.is_empty()) => {
+            ("untried".to_owned(), "?".to_owned())
+        }
         None => ("level0".to_owned(), String::new()),
         Some(worst) if !worst.violations.is_empty() => (format!("level{LEVELS}"), "!".to_owned()),
         Some(worst) => {
@@ -79,6 +83,8 @@ fn heat_map_tells_harmful_harmless_and_untried_pairs_apart() {
     let class = |kinds| square(&found, kinds, 140.0)["class"].clone();
     let kinds = [["scale-down", "surge"], ["surge", "scale-down"], ["surge", "surge"]];
     assert_eq!(kinds.map(class), ["level2", "level0", "untried"]);
+    found.cells.iter_mut().for_each(|it| it.trial.inconclusive.push("no read".to_owned()));
+    assert_eq!(square(&found, kinds[1], 140.0)["text"], "?");
     found.scenario = "<script>".to_owned();
     let page = html(&found);
     assert!(page.contains(r##"<a href="#pair-1">70</a>"##) && !page.contains("<script>"), "{page}");

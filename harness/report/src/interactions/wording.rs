@@ -1,7 +1,9 @@
 //! The text that the terminal page and the HTML report share.
 
+use crate::headline::Headline;
 use harness_explore::interactions::{Cell, Finding, Interactions};
 use harness_scenario::internal::lists::shorten;
+use harness_scenario::outcome::Severity;
 
 use crate::terminal::counted;
 
@@ -43,11 +45,15 @@ pub fn pair(cell: &Cell) -> String {
     format!("{}, then {}", cell.first, cell.second)
 }
 
+pub fn severity(severity: Severity, inconclusive: &[String]) -> &'static str {
+    Headline::new(severity, &[], inconclusive).name()
+}
+
 pub fn losses(cell: &Cell) -> String {
     let trial = &cell.trial;
     let [excess, both, first, second] =
         [trial.excess, trial.loss_both, trial.loss_first, trial.loss_second].map(seconds);
-    let severity = trial.severity.name();
+    let severity = severity(trial.severity, &trial.inconclusive);
     format!(
         "excess loss {excess}: {both} together (severity: {severity}), {first} and {second} alone"
     )
@@ -57,7 +63,7 @@ fn seeds(finding: &Finding) -> String {
     format!(
         "{} of {}",
         finding.confirmed_seeds(),
-        counted(finding.confirmations.len(), "fresh seed")
+        counted(finding.conclusive_seeds(), "fresh seed")
     )
 }
 
@@ -94,6 +100,14 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
         found.cells.iter().filter(|it| !it.trial.inconclusive.is_empty()).map(short),
     );
     add("inconclusive", open.len(), "pair", &format!(" could not be checked: {}", list(open)));
+    let violating = found.cells.iter().filter(|it| !it.trial.unattributed_violations.is_empty());
+    let violating = Vec::from_iter(violating.map(short));
+    add(
+        "violations",
+        violating.len(),
+        "pair",
+        &format!(" failed a check, but one half alone is inconclusive: {}", list(violating)),
+    );
     let singles = || found.candidates.iter();
     let outages = Vec::from_iter(singles().filter(|it| it.is_outage).map(|it| it.candidate.name()));
     add(

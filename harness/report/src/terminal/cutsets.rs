@@ -25,7 +25,7 @@ pub fn cut_sets(scenario: &Scenario, found: &CutSetAnalysis) -> String {
         let mut text = format!("The search found no cut set for {target}.");
         if found.searches.iter().any(|search| !search.result.is_complete()) {
             text += " The result is undecided: some combinations reach it with only some seeds, \
-                     or were not evaluated.";
+                     are inconclusive, or were not evaluated.";
         } else if found.target > Severity::Degraded {
             text += " Use `--target` to select a lower severity, such as the one that `anatomy run` reports.";
         }

@@ -149,7 +149,7 @@ fn but_for(page: &mut String, scenario: &Scenario, found: &Explanation) {
             None => "identical run".to_owned(),
         };
         let effect = remarks(found, one).into_iter().chain([first]).collect::<Vec<_>>().join("; ");
-        let severity = one.severity.name().to_owned();
+        let severity = one.result_name().to_owned();
         let (factor, lost) = (mark_assumption(scenario, &one.factor), duration(one.lost_seconds));
         table.row([factor, one.to.clone(), severity, lost, effect]);
     }

@@ -137,7 +137,12 @@ fn finding(page: &mut String, scenario: &Scenario, all: &[Find]) {
     }
     found.loss.iter().flat_map(|it| it.lines()).for_each(|loss| paragraph(page, "  ", 2, loss));
     if !found.minimal {
-        paragraph(page, "  ", 2, "(may not be minimal: the budget ran out)");
+        paragraph(
+            page,
+            "  ",
+            2,
+            "(may not be minimal: the budget ran out, or a smaller schedule is inconclusive)",
+        );
     }
     if found.repeats == Some(false) {
         let text = "Two runs with this seed differ, so the command may not fail every time.";

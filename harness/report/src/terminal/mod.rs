@@ -11,6 +11,7 @@ mod explanation;
 mod fidelity;
 mod fuzz;
 mod header;
+mod inconclusive;
 mod odds;
 mod phases;
 mod real_programs;
@@ -35,12 +36,16 @@ pub use fidelity::fidelity_table;
 #[doc(hidden)]
 pub use fidelity::fidelity_table_of;
 pub use fuzz::{fuzz_results, lasting_results};
+#[doc(hidden)]
+pub use inconclusive::inconclusive_runs;
 pub use odds::odds;
 pub use recovery_map::recovery_maps;
 #[doc(hidden)]
 pub use screen::{explanation_screen, replay_screen, run_screen};
 pub use sealing::sealing;
 pub use sweep::summary;
+#[doc(hidden)]
+pub use sweep::summary_of_rows;
 pub use table::Table;
 #[doc(hidden)]
 pub use text::counted;

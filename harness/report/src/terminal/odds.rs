@@ -12,6 +12,9 @@ pub fn odds(found: &Odds) -> String {
     let all = estimate.populations.len();
     let failing = estimate.populations.iter().filter(|one| **one > 0.0).count();
     let result = match estimate.interval {
+        _ if found.inconclusive > 0 => {
+            format!("at least {:.1e}; inconclusive runs leave no upper bound", estimate.probability)
+        }
         Some((low, high)) => format!(
             "{:.1e} ({low:.1e} to {high:.1e}); {failing} of {all} populations have a failure",
             estimate.probability
@@ -27,7 +30,7 @@ pub fn odds(found: &Odds) -> String {
     let limit = "The first confidence interval (99 %) is based on the variation between \
                  populations. If few of them have a failure, it is too narrow, so use more seeds. \
                  The second is a 95 % interval.";
-    if estimate.interval.is_some() {
+    if estimate.interval.is_some() && found.inconclusive == 0 {
         note(&mut page, limit);
     }
     for example in &found.examples {

@@ -62,7 +62,7 @@ pub(crate) fn describe(calendar: &Calendar, found: &Sealing) -> Vec<String> {
             open.share,
             at(open)
         ),
-        (None, None) => "No times were tested.".to_owned(),
+        (None, None) => "No tested time has a conclusive future.".to_owned(),
     }];
     for (from, to) in found.jumps().into_iter().filter(|(from, _)| Some(*from) != found.last_open())
     {

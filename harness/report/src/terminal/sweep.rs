@@ -7,17 +7,24 @@ use super::evidence::{assumed, note, seeds};
 use super::{counted, severity_style, thousands};
 use harness_analysis::stats::wilson;
 use harness_explore::assumptions::assumptions;
-use harness_explore::sweep::SweepLine;
+use harness_explore::sweep::{SweepLine, SweepRow};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 
 /// Counts over the runs of a sweep. Lost stream quotas are counted only if the scenario has a rare
 /// event that consists of them.
 pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
+    let row = |line: &SweepLine| SweepRow { line: line.clone(), inconclusive: Vec::new() };
+    summary_of_rows(scenario, &Vec::from_iter(lines.iter().map(row)))
+}
+
+/// As [`summary`]. A share leaves out the runs for which its property is unknown.
+pub fn summary_of_rows(scenario: &Scenario, rows: &[SweepRow]) -> String {
+    let lines = Vec::from_iter(rows.iter().filter(|it| !it.shows_nothing()).map(|it| &it.line));
     let runs = lines.len() as u64;
     let count =
         |hit: &dyn Fn(&SweepLine) -> bool| lines.iter().filter(|line| hit(line)).count() as u64;
-    let mut page = counted(lines.len(), "run") + "\n";
+    let mut page = counted(rows.len(), "run") + "\n";
     for severity in Severity::ALL {
         let hits = count(&|line| line.severity == severity);
         if hits > 0 {
@@ -29,14 +36,16 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
     if scenario.rare_event.is_some() {
         let stuck = wilson(count(&|line| !line.stuck.is_empty()), runs);
         let _ = writeln!(page, "  lost stream quota: {stuck}");
-        for ((act, resource), hits) in stuck_clients(lines) {
+        for ((act, resource), hits) in stuck_clients(&lines) {
             let _ = writeln!(page, "    {resource} after the act {act}: {}", wilson(hits, runs));
         }
     }
     // The checkers need complete runs.
-    let complete = count(&|line| line.key.until.is_none());
+    let complete =
+        rows.iter().filter(|it| it.line.key.until.is_none() && !it.is_unchecked()).count() as u64;
     let violated = count(&|line| !line.violations.is_empty());
     let share = match complete {
+        0 if rows.iter().any(SweepRow::is_unchecked) => "unknown".to_owned(),
         0 => "not checked in incomplete runs".to_owned(),
         _ => wilson(violated, complete).to_string(),
     };
@@ -63,7 +72,7 @@ pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
 }
 
 /// In how many runs a client of each resource had lost its quota at the end of each act.
-fn stuck_clients(lines: &[SweepLine]) -> BTreeMap<(String, String), u64> {
+fn stuck_clients(lines: &[&SweepLine]) -> BTreeMap<(String, String), u64> {
     let mut clients = BTreeMap::new();
     for line in lines {
         let stuck: BTreeSet<(String, String)> =

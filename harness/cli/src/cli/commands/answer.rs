@@ -34,6 +34,7 @@ pub fn answer(runner: Runner) -> Result<u8, CliError> {
     })?;
     row(outcome, with_trace)
         .and_then(|row| std::io::stdout().write_all(&row))
+        .and_then(|()| std::io::stdout().flush())
         .map_err(|error| CliError::Failed(format!("cannot write the row: {error}")))?;
     Ok(0)
 }

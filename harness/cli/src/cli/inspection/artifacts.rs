@@ -19,7 +19,8 @@ use crate::cli::output;
 const MARKER: &str = ".anatomy-artifacts";
 const TIMELINE: &str = "timeline.log";
 /// Everything that a run writes. A later run removes nothing else.
-const ENTRIES: [&str; 6] = ["logs", "disks", "volumes", "history.json", "history.txt", TIMELINE];
+pub const ENTRIES: [&str; 6] =
+    ["logs", "disks", "volumes", "history.json", "history.txt", TIMELINE];
 /// The characters of a name that its file name keeps.
 const NAME_MAX: usize = 250;
 

@@ -19,6 +19,7 @@ use super::error::CliError;
 use super::live::LiveView;
 use super::{output, request};
 use artifacts::Artifacts;
+pub use artifacts::ENTRIES as ARTIFACT_ENTRIES;
 use debugger::Debugger;
 
 /// What to get from a run besides its outcome.

@@ -56,8 +56,8 @@ pub(super) fn find(
     for &from in &candidates {
         let Some(run) = variant::suppress(on, &states[from])? else { continue };
         let shrinks = |n: usize| shrinks_in(on, &run, &states[n], window);
-        // Otherwise the edit has missed the state, and shows nothing about it.
-        if shrinks(from) {
+        // Otherwise the edit has missed the state or the run is inconclusive, and shows nothing about it.
+        if shrinks(from) && run.inconclusive.is_empty() {
             let fed = candidates.iter().filter(|to| **to != from && shrinks(**to));
             edges.extend(fed.map(|to| (from, *to)));
             curing.extend(failure.halves_in(on, &run, window).then_some(from));

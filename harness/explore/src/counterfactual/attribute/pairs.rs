@@ -47,6 +47,7 @@ pub(super) fn add(
         let window = start..failure.latest(on).min(on.base.ended());
         let mechanism = Mechanism::within([&neither, &alone[0], &alone[1], on.base], window)
             .filter(|_| !rare_event_differs(&on.scenario, on.base, &neither))
+            .filter(|_| on.runs.is_conclusive(&neither))
             // Two losses that only add up do not interact.
             .filter(|it| other.is_cause || *it != Mechanism::default());
         if let Some(mut mechanism) = mechanism {

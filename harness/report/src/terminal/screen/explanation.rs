@@ -7,7 +7,7 @@ use crate::storyline;
 use crate::terminal::text::{Paint, paint, wrap};
 use crate::terminal::verdict::listed;
 use crate::terminal::{WIDTH, explanation};
-use harness_explore::counterfactual::Explanation;
+use harness_explore::counterfactual::{Explanation, Role};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
 use harness_scenario::internal::lists::{distinct, group_by, shorten};
@@ -25,7 +25,14 @@ pub fn explanation_screen(
     found: &Explanation,
     cache: &str,
 ) -> String {
-    let mut page = explanation::severity_line(scenario, found);
+    let mut page = match run.shows_nothing() {
+        true => format!(
+            "{}, seed {}: no failure to explain\n",
+            escape::terminal(&found.scenario),
+            found.seed
+        ),
+        false => explanation::severity_line(scenario, found),
+    };
     page += &overview(scenario, run, &storyline::lines(scenario, run, Some(found)));
     for block in [table(&storyline::changes(found)), remarks(scenario, run, found)] {
         if !block.is_empty() {
@@ -84,7 +91,9 @@ fn remarks(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String
     };
     let violations = group_by(&run.violations, |one, other| one.checker == other.checker);
     add("violations", Paint::BAD, violations.into_iter().map(violation).collect());
-    add("inconclusive", Paint::WARN, run.inconclusive.clone());
+    let unknown = found.changes().filter(|it| it.role == Role::Inconclusive);
+    let unknown = unknown.map(|it| format!("the run {}", describe_change(scenario, run, it)));
+    add("inconclusive", Paint::WARN, run.inconclusive.iter().cloned().chain(unknown).collect());
     for (label, result) in [
         ("no effect", StepResult::NoEffect),
         ("failed", StepResult::Failed),
@@ -111,8 +120,10 @@ fn remarks(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String
     let of_violations = found.violations.iter().flat_map(|one| {
         one.describe_limits().map(|limit| format!("{}: {limit}", one.first.checker))
     });
-    let of_target =
-        found.describe_limits().into_iter().filter(|_| found.reaches || run.violations.is_empty());
+    let of_target = found
+        .describe_limits()
+        .into_iter()
+        .filter(|_| found.reaches || (run.violations.is_empty() && run.inconclusive.is_empty()));
     add("limits", Paint::WARN, distinct(of_target.chain(of_violations).chain(of_outages)));
     let mut skipped = found.skipped.clone();
     shorten(&mut skipped, 3, |more| format!("and {more} more runs that constraints forbid"));

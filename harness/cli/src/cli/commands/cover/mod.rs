@@ -27,6 +27,8 @@ struct Line<'l> {
     levels: BTreeMap<&'l str, &'l str>,
     seed: u64,
     severity: Severity,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    inconclusive: &'l [String],
     digest: &'l str,
     replay: &'l str,
     #[serde(flatten)]
@@ -83,6 +85,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
             levels: levels.collect(),
             seed,
             severity: row.severity,
+            inconclusive: &row.inconclusive,
             digest: &row.digest,
             replay: &row.replay,
             // An equivalent run with other levels can be in the cache.
@@ -193,6 +196,16 @@ fn summary(
     page
 }
 
+/// The severity alone would call a run `ok` whose checks failed or had no result.
+fn describe_result(run: &RunSummary) -> String {
+    match run.severity {
+        Severity::Ok if !run.violations.is_empty() => "violation".to_owned(),
+        severity if run.inconclusive.is_empty() => severity.name().to_owned(),
+        Severity::Ok => "inconclusive".to_owned(),
+        severity => format!("{}, inconclusive", severity.name()),
+    }
+}
+
 fn table(
     scenario: &Scenario,
     settings: &[Settings],
@@ -203,7 +216,7 @@ fn table(
         let changed: Vec<String> =
             settings.non_defaults(scenario).map(|(name, to)| format!("{name}={to}")).collect();
         let changed = if changed.is_empty() { "none".to_owned() } else { changed.join(" ") };
-        table.row([row.severity.name().to_owned(), changed]);
+        table.row([describe_result(row), changed]);
     }
     table.text()
 }

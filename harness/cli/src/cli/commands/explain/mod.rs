@@ -64,7 +64,7 @@ pub fn run(args: &ExplainArgs, engine: &Engine) -> Result<u8, CliError> {
     };
     let render = |Explained { explanation, sealing, base }: &Explained| {
         let cache = analysis::folder(&args.analysis);
-        let page = match args.verbose {
+        let page = match args.verbose && !base.shows_nothing() {
             true => terminal::explained(&scenario, explanation),
             false => {
                 terminal::explanation_screen(&scenario, base, explanation, &cache.to_string_lossy())

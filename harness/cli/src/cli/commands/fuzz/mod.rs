@@ -19,6 +19,7 @@ use harness_explore::fuzz::{
     simple_schedules,
 };
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
+use harness_explore::saved_scenario;
 use harness_report::terminal::{self, counted};
 use harness_scenario as scenario;
 use harness_scenario::{Scenario, escape};
@@ -80,6 +81,12 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let progress = Progress { args, plan: &plan, folder: &folder, bar };
     let mut searches =
         progress.search(simple.iter(), |it| fuzz_simple(&plan, seeds.start, it, &open))?;
+    if let Some(baseline) = itself.inconclusive_runs().first() {
+        let text = format!("the baseline is inconclusive: {}", baseline.reasons.join("; "));
+        progress.bar.suspend(|| output::print_labelled("warning", &text));
+        // Only a passing baseline shows that a single fault is needed.
+        searches.iter_mut().filter_map(|it| it.found.as_mut()).for_each(|it| it.minimal = false);
+    }
     if !progress.must_stop(&searches) {
         let random = progress.search(seeds, |seed| match lasting {
             Some(lasting) => lasting.fuzz_seed(seed, &open),
@@ -174,11 +181,7 @@ fn written<'s>(
     };
     // A target can list dozens of machines.
     let file = folder.join(format!("{}-{name:.120}.toml", plan.scenario.name));
-    if let Ok(text) = scenario::read_text(&file) {
-        let newer = |error| CliError::Usage(format!("--cache {}: {error}", file.display()));
-        scenario::Format::SCENARIO.of_toml(&text).map_err(newer)?;
-    }
-    output::write(&file, found.text.as_bytes())
+    let file = saved_scenario::save(&file, &found.text)
         .map_err(|error| request::unwritable("--cache", &file, &error))?;
     let set = plan.settings.to_arguments(&plan.scenario);
     let replay = format!(

@@ -2,16 +2,15 @@
 
 pub mod args;
 
-use std::path::Path;
-
 use harness_explore::formats::INTERACTIONS;
 use harness_explore::interactions::{
     Candidate, Interactions, Options, SearchError, Selection, Stage, Timing, search,
 };
 use harness_explore::runs::RunCache;
+use harness_explore::saved_scenario;
 use harness_report::interactions as render;
 use harness_report::terminal::counted;
-use harness_scenario::{Format, escape};
+use harness_scenario::escape;
 use serde_json::json;
 
 use crate::cli::engine::Engine;
@@ -72,7 +71,7 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
     let pairs = counted(found.cells.len(), "pair");
     output::print_message(&analysis::rate(&pairs, progress.new_runs(), clock.seconds()));
 
-    save_pairs(&stage, &found, &options.directory)?;
+    save_pairs(&stage, &found)?;
     let json = analysis::json(&INTERACTIONS.stamp(&found))?;
     analysis::save(&directory, RESULT, &json)?;
     let report = args.html.clone().unwrap_or_else(|| directory.join("report.html"));
@@ -93,17 +92,16 @@ fn list(args: &InteractionsArgs, selection: &Selection) -> Result<u8, CliError> 
     Ok(0)
 }
 
-fn save_pairs(stage: &Stage, found: &Interactions, directory: &Path) -> Result<(), CliError> {
-    std::fs::create_dir_all(directory)
-        .map_err(|it| request::unwritable("--cache", directory, &it))?;
+fn save_pairs(stage: &Stage, found: &Interactions) -> Result<(), CliError> {
     for cell in &found.cells {
-        let unwritable = |error| request::unwritable("--cache", &cell.file, &error);
-        if cell.file.exists() {
-            let old = harness_scenario::read_text(&cell.file).map_err(unwritable)?;
-            Format::SCENARIO.of_toml(&old).map_err(|it| unwritable(std::io::Error::other(it)))?;
-        }
         let source = stage.pair(cell.candidates.map(|n| &found.candidates[n].candidate));
-        output::write(&cell.file, source.text.as_bytes()).map_err(unwritable)?;
+        let file = saved_scenario::save(&cell.file, &source.text)
+            .map_err(|error| request::unwritable("--cache", &cell.file, &error))?;
+        if let Some(edited) = &cell.edited {
+            let text =
+                format!("kept the edited {}; the new pair is {}", edited.display(), file.display());
+            output::print_labelled("note", &text);
+        }
     }
     Ok(())
 }

@@ -11,10 +11,11 @@ use crate::cli::value_parsers::Shard;
 use crate::cli::{output, request};
 use args::SweepArgs;
 use harness_explore::formats;
-use harness_explore::runs::Execute;
-use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, open_matching};
-use harness_report::terminal::{counted, recovery_maps, summary};
-use harness_scenario::Request;
+use harness_explore::runs::{Execute, InconclusiveRun};
+use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, SweepRow, open_rows};
+use harness_report::terminal::{counted, inconclusive_runs, recovery_maps, summary_of_rows};
+use harness_scenario::outcome::command;
+use harness_scenario::{Request, Scenario};
 
 /// Executes the runs that the file does not contain yet, then prints a summary or a map of all.
 pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
@@ -35,14 +36,16 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
             args.out.display()
         )));
     }
-    let mut kept = open_matching(&args.out, |key| cell_of(key).is_some())
-        .map_err(|error| CliError::Usage(error.to_string()))?;
+    let mut kept = open_rows(&args.out).map_err(|error| CliError::Usage(error.to_string()))?;
     // Seed by seed, so that an interrupted sweep covers the whole map.
     let all = args.seeds.clone().flat_map(|seed| (0..cells.len()).map(move |cell| (seed, cell)));
     let mut runs: BTreeSet<(u64, usize)> = Shard::of(args.shard, all).collect();
-    let mut lines = kept.lines;
-    lines.retain(|line| cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell))));
-    print_reused(lines.len(), kept.others);
+    let mut rows = kept.all;
+    let others = rows.iter().filter(|row| cell_of(&row.line.key).is_none()).count();
+    rows.retain(|SweepRow { line, .. }| {
+        cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell)))
+    });
+    print_reused(rows.len(), others);
 
     let bar = output::bar(runs.len(), &format!("sweeping {}", scenario.name));
     let mut failures = Vec::new();
@@ -59,25 +62,32 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
                     bar.suspend(|| output::print_labelled("warning", &text));
                 }
                 let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
-                let written = row(&line).and_then(|text| kept.file.write_all(text.as_bytes()));
+                let row = SweepRow { line, inconclusive: outcome.inconclusive };
+                let written = json_line(&row).and_then(|text| kept.file.write_all(text.as_bytes()));
                 write_error = write_error.take().or(written.err());
-                lines.push(line);
+                rows.push(row);
             }
             Err(error) => failures.push(format!("seed {seed}{}: {error}", cell.values)),
         }
     });
     bar.finish_and_clear();
 
-    lines.sort_by_cached_key(|line| (cell_of(&line.key), line.seed));
+    rows.sort_by_cached_key(|row| (cell_of(&row.line.key), row.line.seed));
     let page = if ranges.is_empty() {
-        summary(&scenario, &lines)
+        summary_of_rows(&scenario, &rows)
     } else {
+        let known = rows.iter().filter(|row| !row.shows_nothing());
+        let lines = Vec::from_iter(known.map(|row| row.line.clone()));
         let maps = RecoveryMap::all(&scenario, &lines, &names).map_err(CliError::Failed)?;
         recovery_maps(&scenario, &maps, &lines)
     };
-    let rows =
-        lines.iter().filter(|_| args.json.path.is_some()).map(row).collect::<Result<String, _>>();
-    args.json.print(&rows.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
+    let page = page + &inconclusive_runs(&unchecked(&scenario, &rows));
+    let json = rows
+        .iter()
+        .filter(|_| args.json.path.is_some())
+        .map(json_line)
+        .collect::<Result<String, _>>();
+    args.json.print(&json.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
     if let Some(error) = write_error {
         let message = format!("--out {}: some lines are missing: {error}", args.out.display());
         return Err(CliError::Failed(message));
@@ -87,11 +97,20 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         let runs = counted(failures.len(), "run");
         return Err(CliError::Failed(format!("{runs} failed:\n{}", failures.join("\n"))));
     }
-    Ok(u8::from(lines.iter().any(|line| !line.violations.is_empty())))
+    Ok(u8::from(rows.iter().any(|row| !row.line.violations.is_empty())))
 }
 
-fn row(line: &SweepLine) -> std::io::Result<String> {
-    Ok(serde_json::to_string(&formats::ROW.stamp(line))? + "\n")
+fn unchecked(scenario: &Scenario, rows: &[SweepRow]) -> Vec<InconclusiveRun> {
+    let unchecked = rows.iter().filter(|row| row.is_unchecked());
+    Vec::from_iter(unchecked.map(|SweepRow { line, inconclusive }| InconclusiveRun {
+        seed: line.seed,
+        replay: command("run", scenario, &line.key.settings, line.seed),
+        reasons: inconclusive.clone(),
+    }))
+}
+
+fn json_line(row: &SweepRow) -> std::io::Result<String> {
+    Ok(serde_json::to_string(&formats::ROW.stamp(row))? + "\n")
 }
 
 fn print_reused(kept: usize, others: usize) {

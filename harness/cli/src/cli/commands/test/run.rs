@@ -25,7 +25,7 @@ use super::{earlier_result, junit};
 use crate::cli::analysis::Clock;
 use crate::cli::error::CliError;
 use crate::cli::value_parsers::Shard;
-use crate::cli::{output, release_hint, request};
+use crate::cli::{guard, output, release_hint, request};
 
 const CONFIG: &str = "anatomy.toml";
 const WORKER_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -44,6 +44,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let options = args.settings();
     let seed = options.seed;
     let settings = file.unwrap_or_default().with(options);
+    guard::Files::of_test(args, &settings).check()?;
     let input = read_input(&settings).map_err(CliError::Usage)?;
     let kubernetes = super::programs::find(&settings.program).map_err(CliError::Usage)?;
     let (mut test, warning) =

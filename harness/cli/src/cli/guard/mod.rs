@@ -1,0 +1,113 @@
+//! Keeps output options from replacing the user's files. It runs before a command does any work.
+//!
+//! An output may not be an input of its command, under any name, nor any other scenario, manifest,
+//! configuration file or program. Everything else can be replaced, including earlier results.
+//!
+//! * `commands`: the inputs and outputs of each command
+//! * `content`: recognises a user's file
+
+mod commands;
+mod content;
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::error::CliError;
+use super::inspection::ARTIFACT_ENTRIES;
+use super::request;
+
+/// The files that a command reads and writes.
+#[derive(Default)]
+pub struct Files<'a> {
+    /// A built-in name or a path.
+    scenario: Option<&'a str>,
+    /// These need not exist.
+    inputs: Vec<PathBuf>,
+    outputs: Vec<Output<'a>>,
+    artifacts: Option<&'a Path>,
+}
+
+struct Output<'a> {
+    option: &'static str,
+    path: &'a Path,
+    /// Whether the file keeps the rows that the command reads from it, so that it may be an input.
+    accumulates: bool,
+}
+
+impl Files<'_> {
+    /// Fails if an output would replace a user's file.
+    pub fn check(&self) -> Result<(), CliError> {
+        for output in self.outputs.iter().filter(|it| is_replaced(it.path)) {
+            if !output.accumulates && self.is_input(output.path) {
+                return Err(refusal(output.option, output.path, "an input of this command"));
+            }
+            check_content(output.option, output.path)?;
+        }
+        match self.artifacts {
+            Some(directory) if self.has_input_among_artifacts(directory) => {
+                Err(refusal("--artifacts", directory, "an input of this command"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn is_input(&self, path: &Path) -> bool {
+        self.inputs.iter().any(|input| is_same_file(input, path))
+            || self.scenario.is_some_and(|name| is_used_by_scenario(name, path))
+    }
+
+    fn has_input_among_artifacts(&self, directory: &Path) -> bool {
+        let Ok(directory) = directory.canonicalize() else { return false };
+        let inputs = self.inputs.iter().map(PathBuf::as_path).chain(self.scenario.map(Path::new));
+        let mut inputs = inputs.filter_map(|it| it.canonicalize().ok());
+        inputs.any(|it| ARTIFACT_ENTRIES.iter().any(|name| it.starts_with(directory.join(name))))
+    }
+}
+
+/// Fails if `path` is a scenario, a manifest, a configuration file or a program.
+pub fn check_content(option: &str, path: &Path) -> Result<(), CliError> {
+    if !is_replaced(path) {
+        return Ok(());
+    }
+    let found = content::recognise(path).map_err(|it| request::unwritable(option, path, &it))?;
+    found.map_or(Ok(()), |what| Err(refusal(option, path, what)))
+}
+
+fn refusal(option: &str, path: &Path, what: &str) -> CliError {
+    CliError::Usage(format!(
+        "{option} {}: refusing to overwrite {what}; give {option} another path for its output",
+        path.display()
+    ))
+}
+
+/// Whether a write would discard content. A file behind a descriptor is only appended to.
+fn is_replaced(path: &Path) -> bool {
+    let descriptors = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"];
+    path.as_os_str() != "-" && path.is_file() && !descriptors.iter().any(|it| path.starts_with(it))
+}
+
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    let (Ok(one), Ok(other)) = (one.metadata(), other.metadata()) else { return false };
+    one.dev() == other.dev() && one.ino() == other.ino()
+}
+
+/// Whether `path` is the scenario, one of its `[[file]]`s, or named by one of its commands.
+/// Includes and manifests are recognised by their content.
+fn is_used_by_scenario(name: &str, path: &Path) -> bool {
+    // A pipe can be read only once, and a built-in scenario uses no files.
+    if !Path::new(name).is_file() || harness_scenario::BUILT_IN.iter().any(|it| it.0 == name) {
+        return false;
+    }
+    // The command reports an invalid scenario, and then writes nothing.
+    let Ok(scenario) = harness_scenario::find(name) else { return false };
+    let commands = &scenario.commands;
+    let mut words = commands.all().filter_map(|it| shlex::split(&it.text)).flatten();
+    // A scenario keeps the text of a `[[file]]`, but not the directory that it came from.
+    let text = harness_scenario::read_text(path).ok();
+    let is_copy = |(file, own): (&String, &String)| {
+        text.as_ref() == Some(own) && (!own.is_empty() || path.ends_with(file))
+    };
+    is_same_file(Path::new(name), path)
+        || commands.files.iter().any(is_copy)
+        || words.any(|word| word.starts_with('/') && is_same_file(Path::new(&word), path))
+}

@@ -1,0 +1,131 @@
+//! No output replaces a user's file, and none is lost silently.
+
+use std::fs::{self, File};
+
+use crate::small::{Folder, SMALL, parse};
+
+/// Each output option, up to its path.
+const OPTIONS: [&str; 27] = [
+    "list --json",
+    "check small.toml --json",
+    "run --json",
+    "run --events",
+    "run --history",
+    "replay small.toml --seed 1 --digest 12345678 --json",
+    "sweep small.toml --seeds 1 --out",
+    "sweep small.toml --seeds 1 -o new --json",
+    "verify --seeds 1 --json",
+    "explain --json",
+    "cutsets --json",
+    "compare --json",
+    "cover --json",
+    "cover --out",
+    "fuzz --json",
+    "interactions small.toml --json",
+    "interactions small.toml --html",
+    "report --out",
+    "report -o new --picture",
+    "report -o new --markdown",
+    "report -o new --json",
+    "export trace --out",
+    "export ctk -o new.json --json",
+    "merge rows --out",
+    "test --json",
+    "test --junit",
+    "test --html",
+];
+
+fn assert_refused(folder: &Folder, line: &str, file: &str) {
+    let before = folder.read(file);
+    let message = folder.output(line, 2);
+    assert!(message.contains("refusing to overwrite"), "{line}: {message}");
+    assert_eq!(folder.read(file), before, "{line}");
+}
+
+#[test]
+fn no_output_option_replaces_a_scenario_or_a_manifest() {
+    let folder = Folder::new("guard");
+    folder.write("small.json", r#"{"apiVersion": "v1", "kind": "Pod"}"#);
+    for option in OPTIONS {
+        for file in ["small.toml", "small.json"] {
+            assert_refused(&folder, &format!("{option}={file}"), file);
+        }
+    }
+    assert_refused(&folder, "run --json small.toml", "small.toml");
+    assert_refused(&folder, "fuzz small.toml --cache .", "small.json");
+    assert_eq!(fs::read_dir(&folder.0).expect("a directory").count(), 2, "work has begun");
+}
+
+#[test]
+fn input_is_protected_under_any_name() {
+    let folder = Folder::new("guard-inputs");
+    folder.write("data", "print(1)\n");
+    folder.write(
+        "own.toml",
+        &format!("{SMALL}[[file]]\npath = 'data'\n[[check]]\nname = 'c'\ncommand = 'cat data'"),
+    );
+    fs::hard_link(folder.path("data"), folder.path("explanation.json")).expect("a link");
+    std::os::unix::fs::symlink("data", folder.path("link")).expect("a link");
+    for line in [
+        "check own.toml --json=link",
+        "run small.toml --program etcd=data --events ./data",
+        "report --sweep data -o link",
+        "report --explanation . -o data",
+        "merge data -o new --json=link",
+        "sweep small.toml --seeds 1 -o data --json=./data",
+        "test --junit link -- python3 data",
+        "test --apply data --html link -- true",
+    ] {
+        assert_refused(&folder, line, "data");
+    }
+    fs::create_dir(folder.path("disks")).expect("a directory");
+    folder.write(".anatomy-artifacts", "");
+    folder.write("disks/copy.toml", SMALL);
+    assert_refused(&folder, "run disks/copy.toml --artifacts .", "disks/copy.toml");
+}
+
+#[test]
+fn earlier_results_are_replaced() {
+    let folder = Folder::new("guard-results");
+    for seed in 1..=2 {
+        let run = format!("small.toml --until +20s --seed {seed}");
+        folder.output(&format!("run {run} --json out.yaml --events events"), 0);
+        assert_eq!(parse(&folder.read("out.yaml"))["seed"], seed);
+        folder.output(&format!("report {run} -o page --markdown text --picture image"), 0);
+        folder.output(&format!("export trace {run} -o trace.pftrace"), 0);
+        folder.output(&format!("sweep small.toml --until +20s --seeds {seed} -o rows"), 0);
+        folder.output("merge rows rows -o rows", 0);
+        assert_eq!(folder.read("rows").lines().count(), seed);
+    }
+}
+
+#[test]
+fn edited_pair_stays_and_the_result_names_a_new_file() {
+    let folder = Folder::new("edited-pair");
+    folder.write("small.toml", &SMALL.replace("12:05:00", "12:01:30"));
+    let search = "interactions small.toml --set members=3 --only kill,pause --targets 1 --budget 1 --gap 1s --window 10s --json=result";
+    let saved = || parse(&folder.read("result"))["cells"][0]["file"].as_str().map(String::from);
+    folder.output(search, 0);
+    let file = saved().expect("a pair");
+    let generated = folder.read(&file);
+    folder.write(&file, &format!("{generated}# my fix\n"));
+    assert!(folder.output(search, 0).contains(&format!("kept the edited {file}")));
+    assert!(folder.read(&file).ends_with("# my fix\n"));
+    assert_eq!(folder.read(&saved().expect("a pair")), generated);
+}
+
+#[test]
+fn failed_write_to_standard_output_is_an_error_unless_the_pipe_is_closed() {
+    let folder = Folder::new("stdout");
+    for line in ["run small.toml --until +5s --json -", "list --json=list", "schema", "--help"] {
+        let full = File::options().write(true).open("/dev/full").expect("a device");
+        let output = folder.command(line).stdout(full).output().expect("the program starts");
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("standard output: No space left"));
+        assert!(!line.starts_with("list") || folder.read("list").contains("monzo-2017"));
+
+        let (_, closed) = std::io::pipe().expect("a pipe");
+        let output = folder.command(line).stdout(closed).output().expect("the program starts");
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+}
