@@ -26,6 +26,8 @@ pub mod patch;
 mod pod_resources;
 pub mod pod_security;
 pub mod prepare;
+#[doc(hidden)]
+pub mod process_wide;
 pub mod protobuf;
 pub mod quantity;
 pub mod quota;

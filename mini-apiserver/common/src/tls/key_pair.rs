@@ -118,7 +118,7 @@ pub fn read_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, Error> {
 }
 
 pub(super) fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
-    x509_parser::parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(|_| Error::Malformed)
+    super::x509::certificate(der).ok_or(Error::Malformed)
 }
 
 /// Returns the DNS names and the IP addresses of a certificate.

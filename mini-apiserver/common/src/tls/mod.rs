@@ -11,6 +11,8 @@ mod handshake;
 mod key_pair;
 mod roots;
 mod server;
+#[doc(hidden)]
+pub mod x509;
 
 pub use authority::Authority;
 pub use client::Connector;

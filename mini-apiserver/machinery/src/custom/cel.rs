@@ -37,12 +37,14 @@ pub use self::declared::REQUEST_BYTES_MAX;
 pub use self::names::{escape, is_reserved};
 pub use self::syntax::literal_budget;
 pub use self::types::Declared;
-use crate::items;
+use crate::{items, process_wide};
 
 /// Declares functions and macros.
 type Extension = fn(&mut Env) -> Result<(), DeclarationError>;
 
-static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
+static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| process_wide::build(environment));
+
+fn environment() -> Arc<Env> {
     let mut env = Env::stdlib();
     let extensions: [Extension; 12] = [
         extensions::strings,
@@ -62,7 +64,7 @@ static ENV: LazyLock<Arc<Env>> = LazyLock::new(|| {
         env.add_extension(extension).expect("the extensions have different functions");
     }
     Arc::new(env)
-});
+}
 
 /// A rule of a schema (`x-kubernetes-validations`).
 #[derive(Clone, Debug, PartialEq)]

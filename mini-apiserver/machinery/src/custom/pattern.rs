@@ -112,6 +112,11 @@ impl Pattern {
         self.bytes
     }
 
+    /// Returns a copy that shares no search cache with this pattern.
+    pub(super) fn with_own_cache(&self) -> Self {
+        Pattern { regex: Arc::new(Regex::clone(&self.regex)), ..self.clone() }
+    }
+
     /// Returns the parts of a text that match.
     pub fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
         let mut found: Box<dyn Iterator<Item = &str>> =

@@ -1,7 +1,8 @@
 //! The conditions after `if` in `data/rules`.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use regex::Regex;
@@ -10,8 +11,8 @@ use serde_json::Value;
 use super::path::{Found, Path, outside};
 use super::scope::Frame;
 use crate::prepare::Part;
-use crate::quantity;
 use crate::schema::{Schema, Type};
+use crate::{process_wide, quantity};
 
 /// What the names in a line refer to.
 pub struct Names<'a> {
@@ -53,6 +54,20 @@ enum Test {
     Matches(Operand, &'static str, OnceLock<Regex>),
     Bound(Operand, Ordering, Value),
     Order(Operand, Ordering, Operand),
+}
+
+/// Matches with this thread's clone of a shared regex, which is compiled on first use.
+///
+/// A `Regex` pools its search caches, which contain hash maps. With a shared pool, the number of maps
+/// that a simulated run creates would depend on other runs. A clone has its own pool.
+fn is_match(pattern: &'static str, shared: &OnceLock<Regex>, text: &str) -> bool {
+    thread_local! {
+        static CLONES: RefCell<BTreeMap<&'static str, Regex>> = const { RefCell::new(BTreeMap::new()) };
+    }
+    let compile = || process_wide::build(|| Regex::new(pattern).expect("a valid pattern"));
+    CLONES.with_borrow_mut(|clones| {
+        clones.entry(pattern).or_insert_with(|| shared.get_or_init(compile).clone()).is_match(text)
+    })
 }
 
 pub struct Condition {
@@ -177,8 +192,7 @@ impl Condition {
             }
             Test::OneOf(operand, values) => any(operand, &|value| values.contains(value)),
             Test::Matches(operand, pattern, regex) => any(operand, &|value| {
-                let regex = regex.get_or_init(|| Regex::new(pattern).expect("a valid pattern"));
-                value.as_str().is_some_and(|text| regex.is_match(text))
+                value.as_str().is_some_and(|text| is_match(pattern, regex, text))
             }),
             Test::Among(left, right) => right.frame(frame).is_some_and(|owner| {
                 let mut known = owner.texts.borrow_mut();

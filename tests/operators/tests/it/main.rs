@@ -11,6 +11,7 @@ mod deployments;
 mod doubts;
 mod finalizers;
 mod findings;
+mod first_run;
 mod forks;
 mod pages;
 mod public_bugs;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use apimachinery::validate::warnings;
-use mini_apiserver_common::tls::read_key;
+use mini_apiserver_common::tls::{read_key, x509};
 use serde_json::Value;
 
 use super::strategy::certificate::{blocks, bytes};
@@ -56,7 +56,8 @@ fn check_pair(data: &Value) -> Result<(), String> {
     };
     let certificate = find("tls.crt", "certificate", "\"CERTIFICATE\" PEM block", "CERTIFICATE")?;
     find("tls.key", "key", "PEM block with type ending in \"PRIVATE KEY\"", "PRIVATE KEY")?;
-    let certificate = certificate.parse_x509().map_err(|_| "x509: malformed certificate")?;
+    let certificate =
+        x509::certificate(&certificate.contents).ok_or("x509: malformed certificate")?;
     // Go reads more kinds of keys, so one that is unknown here may be right.
     let Ok(key) = read_key(&bytes(&data["tls.key"])) else { return Ok(()) };
     match key.public_key().is_some_and(|key| *key != *certificate.public_key().raw) {

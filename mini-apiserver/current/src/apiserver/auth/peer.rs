@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mini_apiserver_common::tls::{Chain, Purpose, Roots};
+use mini_apiserver_common::tls::{Chain, Purpose, Roots, x509};
 use sha2::{Digest, Sha256};
 
 use crate::rbac::User;
@@ -39,7 +39,7 @@ impl Peer {
 }
 
 fn user(der: &[u8]) -> Option<User> {
-    let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+    let certificate = x509::certificate(der)?;
     let subject = certificate.subject();
     let name = subject.iter_common_name().last()?.as_str().ok().filter(|it| !it.is_empty())?;
     let groups: Vec<&str> = subject.iter_organization().filter_map(|it| it.as_str().ok()).collect();

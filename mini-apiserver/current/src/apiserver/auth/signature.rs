@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use mini_apiserver_common::storage::etcd::Etcd;
 use mini_apiserver_common::storage::transaction;
-use mini_apiserver_common::tls::{read_key, without_mark};
+use mini_apiserver_common::tls::{read_key, without_mark, x509};
 use ring::signature::{self, UnparsedPublicKey, VerificationAlgorithm};
 use ring::{hmac, rand};
 use rustls::SignatureScheme;
@@ -20,7 +20,7 @@ use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use rustls::sign::{Signer, SigningKey};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo, X509Certificate};
+use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 use x509_parser::public_key::PublicKey;
 use x509_parser::signature_value::EcdsaSigValue;
 
@@ -87,9 +87,7 @@ impl TokenKeys {
         found.extend(SubjectPublicKeyInfoDer::pem_slice_iter(pem).flatten().map(|it| it.to_vec()));
         found.extend(read_key(pem).ok().and_then(|key| Some(key.public_key()?.to_vec())));
         for der in CertificateDer::pem_slice_iter(pem).flatten() {
-            found.extend(
-                X509Certificate::from_der(&der).map(|(_, it)| it.public_key().raw.to_vec()),
-            );
+            found.extend(x509::certificate(&der).map(|it| it.public_key().raw.to_vec()));
         }
         let known = self.public.len();
         let keys = found.iter().filter_map(|der| SubjectPublicKeyInfo::from_der(der).ok());

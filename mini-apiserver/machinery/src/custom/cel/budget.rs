@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, ThreadId};
 
 use cel::ExecutionError;
 use cel::common::types::{CelBytes, CelList, CelMap, CelOptional, CelString, Kind, Type};
@@ -29,7 +30,29 @@ pub struct Budget(Arc<Account>);
 #[derive(Debug, Default)]
 struct Account {
     rest: AtomicI64,
-    patterns: Mutex<BTreeMap<String, Pattern>>,
+    patterns: Mutex<BTreeMap<String, CachedPattern>>,
+}
+
+#[derive(Debug)]
+struct CachedPattern {
+    pattern: Pattern,
+    /// The thread that used it last. Deep expressions run on threads of their own.
+    thread: ThreadId,
+}
+
+impl CachedPattern {
+    fn new(pattern: Pattern) -> Self {
+        CachedPattern { pattern, thread: thread::current().id() }
+    }
+
+    /// Whether `regex` reuses another thread's search cache depends on thread ids. A new cache creates
+    /// hash maps, so a simulated run must always get a new one.
+    fn for_this_thread(&mut self) -> Pattern {
+        if self.thread != thread::current().id() {
+            *self = CachedPattern::new(self.pattern.with_own_cache());
+        }
+        self.pattern.clone()
+    }
 }
 
 impl PartialEq for Budget {
@@ -100,8 +123,8 @@ impl Budget {
         let illegal = |why| fail(format!("Illegal regex: {why}"));
         self.spend(text.len().saturating_mul(source.len()) / BYTES_PER_OPERATION, 1)?;
         let mut patterns = self.0.patterns.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = patterns.get(source) {
-            return Ok(known.clone());
+        if let Some(known) = patterns.get_mut(source) {
+            return Ok(known.for_this_thread());
         }
         let compiled = pattern::check_length(source).and_then(|()| Pattern::new(source));
         let bytes = compiled.as_ref().map_or(pattern::COMPILED_BYTES_MAX, Pattern::bytes);
@@ -110,7 +133,7 @@ impl Budget {
         if patterns.len() == PATTERNS_MAX {
             patterns.clear();
         }
-        patterns.insert(source.to_string(), compiled.clone());
+        patterns.insert(source.to_string(), CachedPattern::new(compiled.clone()));
         Ok(compiled)
     }
 }

@@ -20,6 +20,8 @@ use super::value::{Named, Opaque, fail};
 pub const BUDGET: &str = "@budget";
 /// The function that charges for a loop over a collection.
 const SPEND: &str = "@spend";
+/// Like [`SPEND`], for the range of a macro.
+const ITERATE: &str = "@iterate";
 /// The function that charges for the size of a value.
 const WEIGH: &str = "@weigh";
 /// The function that charges for a search in a collection.
@@ -50,6 +52,7 @@ type Charged<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
     let budget = || Budget::TYPE.to_owned();
     env.add_overload(SPEND, SPEND, vec![budget(), DYN_TYPE, INT_TYPE], spend)?;
+    env.add_overload(ITERATE, ITERATE, vec![budget(), DYN_TYPE, INT_TYPE], iterate)?;
     env.add_overload(WEIGH, WEIGH, vec![budget(), DYN_TYPE], weigh)?;
     env.add_overload(SEARCH, SEARCH, vec![budget(), DYN_TYPE], search)?;
     for operands in 1..=4 {
@@ -76,6 +79,18 @@ fn spend<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
     budget.spend(size, number(2))?;
     budget.weigh(elements(args[1].as_ref()).unwrap_or_default())?;
     Ok(args.swap_remove(1))
+}
+
+/// Charges for a macro's loop, and replaces a map by its sorted keys. A deep expression runs on another
+/// thread, where no seed controls the order of hash maps.
+fn iterate<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
+    let range = spend(args)?;
+    let Some(map) = range.downcast_ref::<CelMap>() else { return Ok(range) };
+    let mut keys: Vec<_> = map.keys().collect();
+    keys.sort();
+    let keys: Vec<Box<dyn Val + 'v>> =
+        keys.into_iter().map(|key| key.inner().clone_as_boxed()).collect();
+    Ok(CowVal::owned(CelList::from(keys)))
 }
 
 fn weigh<'b, 'v>(mut args: Vec<CowVal<'b, 'v>>) -> Charged<'b, 'v> {
@@ -140,7 +155,7 @@ pub fn charge(expression: &mut Expression) -> usize {
         // Macros such as `optMap` and `sortBy` have their loops in the other parts.
         let once = charge(&mut over.accu_init) + charge(&mut over.result);
         let once = once + charge(&mut over.iter_range);
-        charge_range(&mut over.iter_range, body);
+        charge_range(ITERATE, &mut over.iter_range, body);
         charge_size(&mut over.accu_init);
         charge_size(&mut over.result);
         return once + 1;
@@ -187,7 +202,7 @@ fn charge_call(call: &mut CallExpr) {
         | (operators::INDEX, [_, right]) => {
             charge_size(right);
         }
-        ("range", [length]) if namespace.is_some() => charge_range(length, 1),
+        ("range", [length]) if namespace.is_some() => charge_range(SPEND, length, 1),
         (operators::IN, [wanted, collection]) => {
             charge_size(wanted);
             wrap(SEARCH, collection, None);
@@ -201,7 +216,7 @@ fn charge_call(call: &mut CallExpr) {
         (_, args) => {
             args.iter_mut().for_each(charge_size);
             match call.target.as_deref_mut().filter(|_| namespace.is_none()) {
-                Some(target) if LINEAR.contains(&name) => charge_range(target, 1),
+                Some(target) if LINEAR.contains(&name) => charge_range(SPEND, target, 1),
                 Some(target) => charge_size(target),
                 None => {}
             }
@@ -232,8 +247,8 @@ fn charge_size(operand: &mut Expression) {
     }
 }
 
-fn charge_range(range: &mut Expression, cost: usize) {
-    wrap(SPEND, range, Some(node(Expr::Literal(LiteralValue::Int((cost as i64).into())))));
+fn charge_range(function: &str, range: &mut Expression, cost: usize) {
+    wrap(function, range, Some(node(Expr::Literal(LiteralValue::Int((cost as i64).into())))));
 }
 
 /// Passes an operand through a function that charges for it.

@@ -174,3 +174,12 @@ fn loop_pays_once_for_a_regular_expression_and_not_for_the_size_of_a_map() {
         assert_eq!(evaluate(text), Ok(Cel::Bool(true)), "{text}");
     }
 }
+
+#[test]
+fn macros_visit_map_keys_in_sorted_order() {
+    let keys = "{5: 0, 1: 0, 7: 0, 3: 0, 2: 0, 6: 0, 4: 0}.map(key, key)";
+    for padding in [0, 40] {
+        let text = format!("{keys}{} == [1, 2, 3, 4, 5, 6, 7]", " + []".repeat(padding));
+        assert_eq!(evaluate(&text), Ok(Cel::Bool(true)), "{text}");
+    }
+}

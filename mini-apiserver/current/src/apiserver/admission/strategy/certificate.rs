@@ -3,9 +3,9 @@
 use apimachinery::{Cause, Status};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use mini_apiserver_common::tls::x509;
 use serde_json::{Value, json};
 use x509_parser::pem::Pem;
-use x509_parser::prelude::{FromDer, X509CertificationRequest};
 
 use crate::apiserver::admission::forbidden;
 use crate::apiserver::request::Target;
@@ -55,7 +55,7 @@ pub fn check_request(
     let Some(block) = blocks.first().filter(|block| block.label == "CERTIFICATE REQUEST") else {
         return invalid("PEM block type must be CERTIFICATE REQUEST");
     };
-    let Ok((_, request)) = X509CertificationRequest::from_der(&block.contents) else {
+    let Some(request) = x509::signing_request(&block.contents) else {
         return invalid("asn1: structure error");
     };
     let mut groups = request.certification_request_info.subject.iter_organization();
@@ -98,7 +98,9 @@ pub fn prepare_status(subresource: &str, old: &Value, new: &mut Value) -> Vec<Ca
     };
     let blocks = blocks(certificate);
     if !blocks.is_empty()
-        && blocks.iter().all(|it| it.label == "CERTIFICATE" && it.parse_x509().is_ok())
+        && blocks
+            .iter()
+            .all(|it| it.label == "CERTIFICATE" && x509::certificate(&it.contents).is_some())
     {
         return Vec::new();
     }
