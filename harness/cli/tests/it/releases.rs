@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::program::anatomy;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
-const RELEASES: [&str; 5] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591"];
+const RELEASES: [&str; 6] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d"];
 
 /// Returns the scenarios of all releases, without their ending.
 fn scenarios() -> impl Iterator<Item = String> {
@@ -70,7 +70,7 @@ fn outcomes_of_earlier_releases_get_typed_data() {
 
 #[test]
 fn outcomes_of_earlier_releases_open_whole() {
-    assert_eq!(scenarios().count(), 14);
+    assert_eq!(scenarios().count(), 18);
     for file in scenarios().map(|name| name + ".json") {
         let text = read(&file);
         let outcome = Outcome::from_json(&text).expect(&file);
@@ -81,6 +81,17 @@ fn outcomes_of_earlier_releases_open_whole() {
     }
     let error = Outcome::from_json("{\"format\": 2}").expect_err("a newer format");
     assert!(error.contains("this outcome has format 2, which is newer"), "{error}");
+}
+
+#[test]
+fn stored_states_open_unchanged() {
+    for release in &RELEASES[5..] {
+        let text = read(&format!("{release}/shop.json"));
+        let old: Value = serde_json::from_str(&text).expect("JSON");
+        assert!(old["states"].as_array().is_some_and(|states| states.len() > 1), "{release}");
+        let new = serde_json::to_value(Outcome::from_json(&text).expect(release)).expect("JSON");
+        assert_contains(&new["states"], &old["states"], release);
+    }
 }
 
 #[test]

@@ -21,7 +21,7 @@ use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
 use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 5] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591"];
+const RELEASES: [&str; 6] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d"];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)
@@ -220,6 +220,39 @@ fn stored_odds_are_replaced_by_a_result_with_all_their_keys() {
         let new = read(folder.path("odds.json"));
         assert_ne!(old, new);
         assert_same_keys(&parse(&old), &parse(&new), "odds");
+    }
+}
+
+#[test]
+fn stored_interactions_are_replaced_by_a_result_with_all_their_keys() {
+    let options = "--only power-loss:etcd-1,pause:etcd-2 --gap 5s --window 30s --confirm 1 --top 1 --budget 2";
+    for release in &RELEASES[5..] {
+        let folder = Folder::new("old-interactions");
+        let old = read(stored(release).join("interactions.json"));
+        let result = folder.path("interactions/healthy/result.json");
+        std::fs::create_dir_all(folder.path("interactions/healthy")).expect("a folder");
+        std::fs::write(&result, &old).expect("a file");
+        let file = stored(release).join("healthy.toml").to_string_lossy().into_owned();
+        let cache = folder.path("");
+        let mut search = vec!["interactions", &file, "--cache", &cache];
+        search.extend(options.split(' '));
+        succeed(&search);
+        let new = parse(&read(result));
+        assert_ne!(parse(&old), new);
+        assert!(new["findings"][0].is_object(), "{new}");
+        assert_same_keys(&parse(&old), &new, "interactions");
+    }
+}
+
+#[test]
+fn saved_pair_is_still_harmful_only_with_both_faults() {
+    for release in &RELEASES[5..] {
+        let file = stored(release).join("pair.toml").to_string_lossy().into_owned();
+        let [both, second, first] = ["first=on", "first=off", "second=off"].map(|setting| {
+            let (json, _) = succeed(&["run", &file, "--set", setting, "--json", "-"]);
+            Outcome::from_json(&json).expect("an outcome").severity
+        });
+        assert!(both > first.max(second), "{both:?}, {first:?}, {second:?}");
     }
 }
 

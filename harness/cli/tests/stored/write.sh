@@ -3,8 +3,8 @@
 #
 # Stores what a release of anatomy writes, for the tests of later releases, in the folders RELEASE
 # here and in ../releases. They must already have the inputs, with the keys that are new in the
-# release: anatomy.toml, image.toml and their manifests here, and the scenarios bank, etcd, shop and
-# machines there. Needs curl, jq and python3.
+# release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml and the files that they
+# name here, and the scenarios bank, etcd, shop and machines there. Needs curl, jq and python3.
 set -eu
 here=$(dirname "$(realpath "$0")")
 stored=$here/$2 releases=$here/../releases/$2 root=$here/../../../..
@@ -14,7 +14,7 @@ trap 'rm -r "$work"' EXIT
 mkdir "$work/bin" && ln -s "$(realpath "$1")" "$work/bin/anatomy"
 export PATH=$work/bin:$PATH ANATOMY_STATE=$work/state ANATOMY_JOBS=1
 cd "$work"
-cp -r "$here/tiny.toml" "$stored"/{anatomy.toml,image.toml,*.yaml} "$releases"/*.{toml,yaml} "$root"/tests/executables/{python,manifests} .
+cp -r "$here/tiny.toml" "$stored"/{{anatomy,image,changes,upgrade,healthy}.toml,*.yaml,*.py} "$releases"/*.{toml,yaml} "$root"/tests/executables/{python,manifests} .
 cp "$root/harness/scenario/builtin/policies/zone-loss-9.toml" "$stored/policies.toml"
 
 for name in bank etcd shop machines; do anatomy run $name.toml --quiet --json "$releases/$name.json" || [ $? = 1 ]; done
@@ -43,6 +43,10 @@ anatomy fuzz tiny.toml --seeds 2..4 --set first=off --set second=off --target de
 cp finds/tiny.json "$stored/finds.json"
 cp "$(jq -r '.[-1].file' finds/tiny.json)" "$stored/find.toml"
 
+anatomy interactions healthy.toml --only power-loss:etcd-1,pause:etcd-2 --gap 5s --window 30s --confirm 1 --top 1 --budget 2 --cache pairs
+cp pairs/interactions/healthy/result.json "$stored/interactions.json"
+cp "$(jq -r '.cells[0].file' "$stored/interactions.json")" "$stored/pair.toml"
+
 # A recipe with each kind of change, as a worker receives and answers it.
 anatomy sweep tiny.toml --seeds 1..2 --out recipe.jsonl --through "sh -c 'tee question | \"\$@\"' sh" \
   --then +5s=luck:3 --then all+7.5s=luck:2@network --then +15s=remove:off --then 12:00:25=step.3:now
@@ -56,6 +60,9 @@ anatomy test --json "$stored/test-image.json" --config image.toml
 mkdir -p "$stored/cache" && cp cache/*/without-faults.json "$stored/cache" && cp cache/*/passed.jsonl "$stored/cache/passed.rows"
 anatomy test --json "$stored/test-accepted.json" --accept
 mv anatomy.accepted.toml "$stored"
+anatomy test --json "$stored/test-upgrade.json" --config upgrade.toml
+anatomy test --json "$stored/test-changes.json" --config changes.toml --accept
+mv changes.accepted.toml "$stored"
 # The schedules that the release plans, as it sends them to a worker.
 sed -i '/^faults = /,/^]/d' anatomy.toml
 cat > launcher <<'END'

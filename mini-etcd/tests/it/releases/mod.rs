@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use harness_env::Disk;
 use harness_env::disk::Open;
 
-const RELEASES: [&str; 5] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591"];
+const RELEASES: [&str; 6] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d"];
 
 /// The files of a data directory, by their paths from its parent.
 type Files = Vec<(PathBuf, Vec<u8>)>;

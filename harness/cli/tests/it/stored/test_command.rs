@@ -156,3 +156,36 @@ fn stored_settings_of_an_image_pass_and_leave_the_stored_cache_unchanged() {
         files.iter().for_each(|(text, path)| assert_eq!(&read(path), text));
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn stored_findings_in_format_2_are_still_accepted() {
+    if !can_run_python() {
+        return;
+    }
+    for release in &RELEASES[5..] {
+        let folder = prepare(release, &["changes.toml", "changes.accepted.toml", "colors.py"]);
+        let accepted = read(stored(release).join("changes.accepted.toml"));
+        assert!(accepted.contains("format = 2") && accepted.contains("[[finding.variant]]"));
+        let old = result(release, "changes");
+        let new = repeat_in(&folder, &old, &["--config", "changes.toml"]);
+        assert_eq!(new["verdict"], "passed", "{new}");
+        assert_eq!(new["accepted"][0]["differences"], parse(&old)["accepted"][0]["differences"]);
+        assert_same_keys(&parse(&old), &new, "changes");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stored_upgrade_settings_pass_with_all_their_keys() {
+    if !can_run_python() {
+        return;
+    }
+    for release in &RELEASES[5..] {
+        let folder = prepare(release, &["upgrade.toml", "colors.py"]);
+        let old = result(release, "upgrade");
+        let new = repeat_in(&folder, &old, &["--config", "upgrade.toml"]);
+        assert_eq!(new["verdict"], "passed", "{new}");
+        assert_same_keys(&parse(&old), &new, "upgrade");
+    }
+}
