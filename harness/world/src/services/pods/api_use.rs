@@ -24,7 +24,11 @@ const CHECK: Duration = Duration::from_secs(4);
 /// The access of a pod to the apiservers.
 #[derive(Clone)]
 pub struct Api {
+    /// The client for watches, which need a health check because they have no timeout.
     pub client: Client,
+    /// The client for periodic requests. Each has its own connection, so that `api-count` spreads over
+    /// the apiservers like independent clients.
+    poller: Client,
     pub namespace: String,
 }
 
@@ -34,8 +38,10 @@ impl Api {
         let (env, profile) = (&container.env, &container.profile);
         let user =
             Identity::User(format!("system:serviceaccount:{namespace}:{}", container.service));
-        let client = server.client(env, &container.service, user).with_timeout(TIMEOUT);
-        let api = Api { client, namespace };
+        let poller =
+            Client::new(env, &container.service, server.address, user).with_timeout(TIMEOUT);
+        let client = poller.clone().for_release(env, server.release);
+        let api = Api { client, poller, namespace };
         if profile.api_grace.is_some() {
             container.spawn(api.clone().check(container.clone()));
         }
@@ -47,7 +53,7 @@ impl Api {
     }
 
     async fn check(self, container: Arc<Container>) {
-        let client = self.client.with_timeout(CHECK);
+        let client = self.poller.with_timeout(CHECK);
         loop {
             if client.get_as::<IgnoredAny>("/api/v1/namespaces/default").await.is_ok() {
                 *container.api_answer.lock() = Some(Instant::now());
@@ -68,7 +74,7 @@ impl Api {
     }
 
     async fn send(&self, container: &Container, request: ApiRequest, n: u32) -> Result<(), Error> {
-        let (env, client) = (&container.env, &self.client);
+        let (env, client) = (&container.env, &self.poller);
         let maps = format!("/api/v1/namespaces/{}/configmaps", self.namespace);
         let name = format!("{}-{n}", env.identity().process);
         let object = |metadata| {
@@ -81,7 +87,8 @@ impl Api {
                 client.get_as::<IgnoredAny>("/api/v1/pods?resourceVersion=0").await.map(drop)
             }
             ApiRequest::Watch => {
-                match Reflector::new(client.clone(), "/api/v1/pods", env.rng(&name)).run(drop).await {}
+                let pods = Reflector::new(self.client.clone(), "/api/v1/pods", env.rng(&name));
+                match pods.run(drop).await {}
             }
             ApiRequest::Create => {
                 client.create(&maps, &object(json!({ "generateName": name }))).await.map(drop)
