@@ -7,7 +7,6 @@
 //!
 //! Each of these modules imports only later ones: `runtime`, `engine`, `container`, `exec`, `program`, `pod`, `shared`.
 
-mod api_certificate;
 mod archive;
 mod assertions;
 mod container;
@@ -26,11 +25,11 @@ mod users;
 mod volumes;
 
 #[doc(hidden)]
-pub use api_certificate::api_certificate;
-#[doc(hidden)]
 pub use assertions::{Assertion, Assertions, Failure};
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};
+#[doc(hidden)]
+pub use mini_apiserver::cluster::api_certificate;
 pub use runtime::Runtime;
 #[doc(hidden)]
 pub use services::Passage;

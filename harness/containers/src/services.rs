@@ -9,10 +9,8 @@ use std::sync::{Arc, OnceLock};
 use harness_env::{Env, Lock};
 use harness_sim::World;
 use harness_vtime::{Directory, Record};
-use mini_apiserver::Version;
+use mini_apiserver::cluster::services::{Balancer, Endpoint, Flow, Objects, cluster_ip, number};
 use mini_apiserver::rest_client::accessors::{self, items, text};
-use mini_apiserver::rest_client::informer::{Informer, Store};
-use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::Value;
 
 use crate::image::Selector;
@@ -38,7 +36,6 @@ pub(crate) type Router = Box<dyn Fn(Ipv4Addr, SocketAddr) -> Option<Passage> + S
 
 pub(crate) struct Services {
     pub router: OnceLock<Router>,
-    world: World,
     /// Those of the images that have programs.
     selectors: Vec<Selector>,
     warn: Report,
@@ -46,39 +43,7 @@ pub(crate) struct Services {
     /// The names outside of the cluster.
     hosts: Lock<BTreeMap<String, Ipv4Addr>>,
     redirections: Lock<BTreeMap<SocketAddr, SocketAddr>>,
-    /// The number of connections so far, by their client and their Service.
-    connections: Lock<BTreeMap<(Ipv4Addr, SocketAddr), u64>>,
-}
-
-#[derive(Default)]
-struct Objects {
-    services: Store,
-    slices: Store,
-    pods: Store,
-}
-
-/// An endpoint of a Service.
-struct Endpoint {
-    ip: Ipv4Addr,
-    /// The first label of its name.
-    host: String,
-    slice: Arc<Value>,
-}
-
-impl Endpoint {
-    /// Returns its port for a port of its Service.
-    fn port(&self, of_service: &Value) -> Option<u16> {
-        let mut ports = items(&self.slice, "/ports").iter();
-        number(ports.find(|it| text(it, "/name") == text(of_service, "/name"))?)
-    }
-}
-
-fn number(port: &Value) -> Option<u16> {
-    port["port"].as_u64()?.try_into().ok()
-}
-
-fn cluster_ip(service: &Value) -> Option<Ipv4Addr> {
-    text(service, "/spec/clusterIP").parse().ok()
+    balancer: Balancer,
 }
 
 fn full_name(service: &Value) -> String {
@@ -102,20 +67,15 @@ fn knows_services(server: SocketAddr, pods: &[Arc<Value>]) -> bool {
 
 impl Services {
     pub fn new(world: World, selectors: Vec<Selector>, warn: Report) -> Self {
-        let (router, objects, hosts, redirections, connections) = Default::default();
-        Services { router, world, selectors, warn, objects, hosts, redirections, connections }
+        let (router, objects, hosts, redirections) = Default::default();
+        let balancer = Balancer::new(move |stream| world.rng(stream));
+        Services { router, selectors, warn, objects, hosts, redirections, balancer }
     }
 
     pub async fn follow(&self, env: Env, apiserver: SocketAddr) {
-        let user = Identity::User("system:kube-proxy".to_owned());
-        let client =
-            Client::new(&env, "kube-proxy", apiserver, user).for_release(&env, Version::V1_35);
         let tasks = env.tasks();
-        let paths =
-            ["/api/v1/services", "/apis/discovery.k8s.io/v1/endpointslices", "/api/v1/pods"];
-        let [services, slices, pods] =
-            paths.map(|path| Informer::start(&env, &tasks, &client, path).store);
-        self.objects.get_or_init(|| Objects { services, slices, pods });
+        let informers = Objects::watch(&env, &tasks, apiserver);
+        self.objects.get_or_init(|| Objects::new(informers));
         std::future::pending().await
     }
 
@@ -131,29 +91,6 @@ impl Services {
 
     fn host(&self, name: &str) -> Option<Vec<Record>> {
         self.hosts.lock().get(name).map(|ip| vec![Record::Address(*ip)])
-    }
-
-    /// Returns the endpoint for a new connection to a Service.
-    fn balance(
-        &self,
-        objects: &Objects,
-        service: &Value,
-        from: Ipv4Addr,
-        (to, is_udp): (SocketAddr, bool),
-        former: Option<SocketAddr>,
-    ) -> Option<SocketAddr> {
-        let mut ports = items(service, "/spec/ports").iter();
-        let port = ports
-            .find(|it| number(it) == Some(to.port()) && (it["protocol"] == "UDP") == is_udp)?;
-        let addresses = objects.backends(service, port, from);
-        if former.is_some_and(|it| addresses.contains(&it)) {
-            return former;
-        }
-        let mut connections = self.connections.lock();
-        let count = connections.entry((from, to)).or_default();
-        *count += u64::from(service["spec"]["sessionAffinity"] != "ClientIP");
-        let choice = self.world.rng(&format!("connection {count} from {from} to {to}")).bits();
-        addresses.get(choice.checked_rem(addresses.len() as u64)? as usize).copied()
     }
 
     /// Warns of a connection to a pod that has no program at all.
@@ -175,7 +112,7 @@ impl Services {
 
 impl Directory for Services {
     fn resolve(&self, name: &str) -> Vec<Record> {
-        self.host(name).or_else(|| self.objects.get()?.resolve(name)).unwrap_or_default()
+        self.host(name).or_else(|| resolve(self.objects.get()?, name)).unwrap_or_default()
     }
 
     fn resolve_at(&self, client: Ipv4Addr, server: SocketAddr, name: &str) -> Vec<Record> {
@@ -190,7 +127,7 @@ impl Directory for Services {
     fn route(&self, from: Ipv4Addr, mut to: SocketAddr) -> Option<SocketAddr> {
         let objects = self.objects.get()?;
         if let Some(service) = objects.service_at(to) {
-            to = self.balance(objects, &service, from, (to, false), None)?;
+            to = self.balancer.pick(objects, &service, Flow { from, to, is_udp: false }, None)?;
         }
         if let Some(passage) = self.router.get().and_then(|router| router(from, to)) {
             if !passage.is_expected {
@@ -217,7 +154,7 @@ impl Directory for Services {
         if to == NAME_SERVER && asks_node(&objects.pods_at(from)) {
             return None;
         }
-        let found = self.balance(objects, &service, from, (to, true), former);
+        let found = self.balancer.pick(objects, &service, Flow { from, to, is_udp: true }, former);
         if to == NAME_SERVER && found.is_none() {
             let name = accessors::name(&service);
             (self.warn)(format!(
@@ -228,146 +165,62 @@ impl Directory for Services {
     }
 }
 
-impl Objects {
-    fn pods_at(&self, ip: Ipv4Addr) -> Vec<Arc<Value>> {
-        let is_there = |pod: &Arc<Value>| {
-            text(pod, "/status/podIP").parse() == Ok(ip) && !accessors::is_finished(pod)
-        };
-        self.pods.all().into_iter().filter(is_there).collect()
+/// Follows the specification of DNS-based service discovery in Kubernetes.
+fn resolve(objects: &Objects, name: &str) -> Option<Vec<Record>> {
+    if let Some(reversed) = name.strip_suffix(".in-addr.arpa") {
+        return Some(names_of(
+            objects,
+            reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes().into(),
+        ));
     }
-
-    fn service_at(&self, to: SocketAddr) -> Option<Arc<Value>> {
-        self.services.all().into_iter().find(|it| cluster_ip(it).is_some_and(|ip| to.ip() == ip))
-    }
-
-    /// Returns the addresses among which kube-proxy chooses for the pod at `from`. Terminating pods are the fallback.
-    fn backends(&self, service: &Value, port: &Value, from: Ipv4Addr) -> Vec<SocketAddr> {
-        let is_caller = |pod: &Arc<Value>| {
-            text(pod, "/status/podIP").parse() == Ok(from) && !accessors::is_finished(pod)
-        };
-        let is_local = service["spec"]["internalTrafficPolicy"] == "Local";
-        let caller = is_local.then(|| self.pods.all()).into_iter().flatten().find(is_caller);
-        let usable = |has_state: fn(&Value) -> bool| {
-            let endpoints = self.endpoints_where(service, |it| {
-                has_state(&it["conditions"])
-                    && caller.as_ref().is_none_or(|pod| pod["spec"]["nodeName"] == it["nodeName"])
-            });
-            Vec::from_iter(
-                endpoints.iter().filter_map(|it| Some(SocketAddr::from((it.ip, it.port(port)?)))),
-            )
-        };
-        match usable(|it| it["ready"] != false) {
-            ready if ready.is_empty() => {
-                usable(|it| it["serving"] != false && it["terminating"] == true)
-            }
-            ready => ready,
+    let labels: Vec<_> = name.strip_suffix(DOMAIN)?.split('.').collect();
+    let (front, name, namespace) = match &labels[..] {
+        [dashed, _, "pod"] => {
+            return Some(vec![Record::Address(dashed.replace('-', ".").parse().ok()?)]);
         }
-    }
-
-    /// Returns the ready endpoints.
-    fn endpoints(&self, service: &Value) -> Vec<Endpoint> {
-        self.endpoints_where(service, |it| it["conditions"]["ready"] != false)
-    }
-
-    fn endpoints_where(&self, service: &Value, keep: impl Fn(&Value) -> bool) -> Vec<Endpoint> {
-        let label = ("kubernetes.io/service-name".to_owned(), accessors::name(service).to_owned());
-        let mut endpoints = Vec::new();
-        for slice in self.slices.with_labels(accessors::namespace(service), &[label].into()) {
-            let kept = items(&slice, "/endpoints").iter().filter(|it| keep(it));
-            endpoints.extend(kept.filter_map(|endpoint| {
-                let ip: Ipv4Addr = endpoint["addresses"][0].as_str()?.parse().ok()?;
-                let host = endpoint["hostname"].as_str().map(str::to_owned);
-                let host = host.unwrap_or_else(|| ip.to_string().replace('.', "-"));
-                Some(Endpoint { ip, host, slice: slice.clone() })
-            }));
+        [front @ .., name, namespace, "svc"] => (front, name, namespace),
+        _ => return None,
+    };
+    let service = objects.services.get(&accessors::join(namespace, name))?;
+    let (endpoints, ports) = (objects.endpoints(&service), items(&service, "/spec/ports"));
+    let targets = |port: &Value| -> Vec<Record> {
+        let own = cluster_ip(&service).map(|_| vec![(number(port), full_name(&service))]);
+        let of_endpoint =
+            |it: &Endpoint| (it.port(port), format!("{}.{}", it.host, full_name(&service)));
+        let targets =
+            own.unwrap_or_else(|| endpoints.iter().map(of_endpoint).collect()).into_iter();
+        targets.filter_map(|(port, target)| Some(Record::Service { port: port?, target })).collect()
+    };
+    Some(match (front, service["spec"]["externalName"].as_str()) {
+        ([], Some(alias)) => vec![Record::Alias(alias.trim_end_matches('.').to_owned())],
+        ([], None) => objects
+            .addresses(&service, None)
+            .into_iter()
+            .map(Record::Address)
+            .chain(ports.iter().flat_map(targets))
+            .collect(),
+        ([host], _) => {
+            objects.addresses(&service, Some(host)).into_iter().map(Record::Address).collect()
         }
-        endpoints.sort_by_key(|endpoint| endpoint.ip);
-        endpoints
-    }
-
-    /// Follows the specification of DNS-based service discovery in Kubernetes.
-    fn resolve(&self, name: &str) -> Option<Vec<Record>> {
-        if let Some(reversed) = name.strip_suffix(".in-addr.arpa") {
-            return Some(
-                self.names_of(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes().into()),
-            );
+        ([name, protocol], _) => {
+            let (name, protocol) = (name.strip_prefix('_')?, protocol.strip_prefix('_')?);
+            let is_named = |it: &&Value| {
+                it["name"] == name && text(it, "/protocol").eq_ignore_ascii_case(protocol)
+            };
+            ports.iter().filter(is_named).flat_map(targets).collect()
         }
-        let labels: Vec<_> = name.strip_suffix(DOMAIN)?.split('.').collect();
-        let (front, name, namespace) = match &labels[..] {
-            [dashed, _, "pod"] => {
-                return Some(vec![Record::Address(dashed.replace('-', ".").parse().ok()?)]);
-            }
-            [front @ .., name, namespace, "svc"] => (front, name, namespace),
-            _ => return None,
-        };
-        let service = self.services.get(&accessors::join(namespace, name))?;
-        let (endpoints, ports) = (self.endpoints(&service), items(&service, "/spec/ports"));
-        let targets = |port: &Value| -> Vec<Record> {
-            let own = cluster_ip(&service).map(|_| vec![(number(port), full_name(&service))]);
-            let of_endpoint =
-                |it: &Endpoint| (it.port(port), format!("{}.{}", it.host, full_name(&service)));
-            let targets =
-                own.unwrap_or_else(|| endpoints.iter().map(of_endpoint).collect()).into_iter();
-            targets
-                .filter_map(|(port, target)| Some(Record::Service { port: port?, target }))
-                .collect()
-        };
-        Some(match (front, service["spec"]["externalName"].as_str()) {
-            ([], Some(alias)) => vec![Record::Alias(alias.trim_end_matches('.').to_owned())],
-            ([], None) => {
-                let ips = cluster_ip(&service).map(|ip| vec![ip]);
-                let ips = ips.unwrap_or_else(|| endpoints.iter().map(|it| it.ip).collect());
-                ips.into_iter().map(Record::Address).chain(ports.iter().flat_map(targets)).collect()
-            }
-            ([host], _) => endpoints
-                .iter()
-                .filter(|it| it.host == *host)
-                .map(|it| Record::Address(it.ip))
-                .collect(),
-            ([name, protocol], _) => {
-                let (name, protocol) = (name.strip_prefix('_')?, protocol.strip_prefix('_')?);
-                let is_named = |it: &&Value| {
-                    it["name"] == name && text(it, "/protocol").eq_ignore_ascii_case(protocol)
-                };
-                ports.iter().filter(is_named).flat_map(targets).collect()
-            }
-            _ => Vec::new(),
-        })
-    }
-
-    fn names_of(&self, ip: Ipv4Addr) -> Vec<Record> {
-        let names = self.services.all().into_iter().flat_map(|service| {
-            let own = (cluster_ip(&service) == Some(ip)).then(|| full_name(&service));
-            let endpoints = self.endpoints(&service).into_iter().filter(move |it| it.ip == ip);
-            own.into_iter()
-                .chain(endpoints.map(move |it| format!("{}.{}", it.host, full_name(&service))))
-        });
-        names.map(Record::Pointer).collect()
-    }
+        _ => Vec::new(),
+    })
 }
 
-#[test]
-fn connection_falls_back_to_a_terminating_pod_within_its_traffic_policy() {
-    use mini_apiserver::rest_client::reflector::Delta;
-    use serde_json::json;
-
-    let objects = Objects::default();
-    let metadata =
-        json!({ "namespace": "n", "name": "s", "labels": { "kubernetes.io/service-name": "s" } });
-    let draining = json!({ "ready": false, "serving": true, "terminating": true });
-    let endpoints = json!([
-        { "addresses": ["10.0.0.1"], "nodeName": "a", "conditions": draining },
-        { "addresses": ["10.0.0.2"], "nodeName": "b" },
-    ]);
-    let slice = json!({ "metadata": metadata, "ports": [{ "port": 80 }], "endpoints": endpoints });
-    objects.slices.apply(Delta::Upsert(slice));
-    let caller = json!({ "spec": { "nodeName": "a" }, "status": { "podIP": "10.0.0.9" } });
-    objects.pods.apply(Delta::Upsert(caller));
-    for (policy, pod) in [("Cluster", 2), ("Local", 1)] {
-        let service = json!({ "metadata": metadata, "spec": { "internalTrafficPolicy": policy } });
-        let found = objects.backends(&service, &json!({}), Ipv4Addr::new(10, 0, 0, 9));
-        assert_eq!(found, [SocketAddr::from(([10, 0, 0, pod], 80))]);
-    }
+fn names_of(objects: &Objects, ip: Ipv4Addr) -> Vec<Record> {
+    let names = objects.services.all().into_iter().flat_map(|service| {
+        let own = (cluster_ip(&service) == Some(ip)).then(|| full_name(&service));
+        let endpoints = objects.endpoints(&service).into_iter().filter(move |it| it.ip == ip);
+        own.into_iter()
+            .chain(endpoints.map(move |it| format!("{}.{}", it.host, full_name(&service))))
+    });
+    names.map(Record::Pointer).collect()
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use mini_apiserver::tls::{Acceptor, Authority};
+use crate::tls::{Acceptor, Authority};
 
 /// The names of the apiserver in the certificate of kubeadm.
 const NAMES: [&str; 4] = [
