@@ -17,13 +17,34 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     fn local_addr(&self) -> SocketAddr;
     /// Returns the address of the other end.
     fn peer_addr(&self) -> SocketAddr;
-    /// Probes the idle connection at this interval from now on (TCP keepalive), so that it ends if the peer is
-    /// gone. Call it at most once. It has an effect only in `harness-sim`.
+    /// Sets the connection's keepalive and user timeout. This has an effect only in `harness-sim`.
     #[doc(hidden)]
-    fn start_keepalive(&mut self, _interval: Duration) {}
+    fn set_timers(&mut self, _timers: TcpTimers) {}
     /// Closes the connection with a reset. Outside of `harness-sim`, this is an ordinary close.
     #[doc(hidden)]
     fn close_with_reset(self: Box<Self>) {}
+}
+
+/// The socket options that decide when a connection gives up on its peer. See `tcp(7)`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TcpTimers {
+    /// Set if `SO_KEEPALIVE` is on.
+    pub keepalive: Option<Keepalive>,
+    /// `TCP_USER_TIMEOUT`.
+    pub user_timeout: Option<Duration>,
+}
+
+/// The settings of TCP keepalive.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Keepalive {
+    /// `TCP_KEEPIDLE`.
+    pub idle: Duration,
+    /// `TCP_KEEPINTVL`.
+    pub interval: Duration,
+    /// `TCP_KEEPCNT`.
+    pub probes: u32,
 }
 
 /// A listening socket. Dropping it resets the connections that were not accepted.

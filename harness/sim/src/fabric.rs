@@ -31,6 +31,7 @@ use crate::flow::{
 use crate::link::Link;
 use crate::queue::{Due, Queue};
 use crate::retransmission::{SYN_GIVE_UP, data_give_up, next_retransmission};
+use crate::tcp::timers::{Probe, ProgressCheck};
 use crate::topology::{Path, Topology};
 use crate::udp::Datagram;
 
@@ -53,7 +54,9 @@ pub(crate) enum NetworkEvent {
 #[derive(Debug)]
 pub(crate) enum Timer {
     /// An idle connection checks its other end.
-    Keepalive { ends: Box<Ends>, interval: Duration, unanswered: u32 },
+    Keepalive(Box<Probe>),
+    /// A connection with `TCP_USER_TIMEOUT` checks that its data is acknowledged.
+    UserTimeout(Box<ProgressCheck>),
     /// A side retransmits to a peer that no longer has the connection.
     Retransmission { ends: Box<Ends>, since: Instant },
     /// A listener gives up a handshake.

@@ -41,6 +41,8 @@ mod refused_call;
 mod retransmission;
 pub mod run;
 mod scope;
+#[doc(hidden)]
+pub mod socket_abi;
 mod state;
 mod task_order;
 mod tcp;

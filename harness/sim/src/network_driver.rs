@@ -19,7 +19,7 @@ use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
 use crate::tcp::probe::remove_silently;
 use crate::tcp::removal::Cause;
-use crate::tcp::{close, expiry, probe, segment};
+use crate::tcp::{close, expiry, probe, segment, timers};
 use crate::{process_task, udp};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.
@@ -170,15 +170,16 @@ fn handle_due(now: Instant, event: NetworkEvent) {
                 }
             });
         }
+        NetworkEvent::GiveUp(flow, _)
+            if timers::outlasts_retransmissions(Ends::new(flow.src(), flow.dst())) => {}
         NetworkEvent::GiveUp(flow, generation) => {
             let timed_out = with_state(|state| state.fabric.give_up(flow, generation));
             for ends in timed_out.unwrap_or_default() {
                 remove_silently(ends, Cause::Timeout);
             }
         }
-        NetworkEvent::Timer(Timer::Keepalive { ends, interval, unanswered }) => {
-            probe::keep_alive(now, *ends, interval, unanswered);
-        }
+        NetworkEvent::Timer(Timer::Keepalive(probe)) => probe.fire(now),
+        NetworkEvent::Timer(Timer::UserTimeout(check)) => check.fire(now),
         NetworkEvent::Timer(Timer::Retransmission { ends, since }) => {
             probe::retransmit(now, *ends, since);
         }

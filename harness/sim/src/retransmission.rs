@@ -15,7 +15,7 @@ pub(crate) const SYN_GIVE_UP: Duration = Duration::from_secs(127);
 pub(crate) const SYN_ACK_GIVE_UP: Duration = Duration::from_secs(63);
 pub(crate) const SYN_RTO: Duration = Duration::from_secs(1);
 const SYN_RETRIES: u32 = 6;
-const DATA_RTO: Duration = Duration::from_millis(200);
+pub(crate) const DATA_RTO: Duration = Duration::from_millis(200);
 const DATA_RETRIES: u32 = 15;
 const RTO_MAX: Duration = Duration::from_secs(120);
 

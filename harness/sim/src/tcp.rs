@@ -18,4 +18,5 @@ pub(crate) mod segment;
 pub(crate) mod slot;
 pub(crate) mod socket;
 pub(crate) mod table;
+pub(crate) mod timers;
 mod transfer;

@@ -70,6 +70,11 @@ impl Fabric {
         self.flow(ends).is_some_and(|flow| flow.waiting.is_some() || flow.last_arrival > now)
     }
 
+    /// Returns when a side's latest packet arrives or has arrived.
+    pub fn last_arrival(&self, ends: Ends) -> Option<Instant> {
+        Some(self.flow(ends)?.last_arrival)
+    }
+
     /// Returns whether a side has filled the last window that it has heard of.
     pub fn has_filled_window(&self, ends: Ends) -> bool {
         self.flow(ends).is_some_and(|flow| flow.edge.is_some_and(|it| distance(flow.end, it) <= 0))

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncWrite, ReadBuf};
 use turmoil_net::shim::tokio::net::TcpStream;
 
+use super::timers::Timers;
 use crate::ends::Ends;
 use crate::net::{OnHost, collections, wake_driver};
 
@@ -33,6 +34,7 @@ pub(crate) struct Connection {
     pub(super) writer: Option<Waker>,
     /// The number of [`collections`] at the last write to a peer on the same machine.
     pub(super) written_at: Option<u64>,
+    pub(super) timers: Timers,
 }
 
 /// What calls return after the end of a connection.
@@ -57,6 +59,7 @@ impl Connection {
             reader: None,
             writer: None,
             written_at: None,
+            timers: Timers::default(),
         }
     }
 

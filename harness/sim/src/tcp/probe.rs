@@ -1,67 +1,21 @@
-//! Lets a side find out that its peer is gone: by keepalive, or by retransmitting what the peer never acknowledged.
+//! Lets a side find out that its peer is gone, by retransmitting what the peer never acknowledged.
 //!
 //! While the peer answers, such a packet has no effect, so the fabric does not carry it.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use tokio::time::Instant;
 use turmoil_net::NetstatState::{Closing, FinWait1, LastAck, SynReceived};
 
 use super::removal::{Cause, remove};
+use super::timers::outlasts_retransmissions;
 use crate::ends::{Ends, connections_of};
 use crate::fabric::Timer;
 use crate::fault::FaultId;
 use crate::flow::FlowKey;
-use crate::net::wake_driver;
-use crate::process_state::ProcessId;
 use crate::retransmission::{data_give_up, retransmission_after};
 use crate::state::{State, with_state};
 use crate::topology::{Path, Topology};
-
-/// The number of unanswered probes that end a connection (Linux, `tcp_keepalive_probes`).
-const KEEPALIVE_PROBES: u32 = 9;
-
-/// Begins to probe a new connection, if [`Process::keepalive`](crate::Process::keepalive) says so.
-pub(super) fn start_keepalive(process: ProcessId, ends: Ends) {
-    let interval = with_state(|state| state.process(process)?.keepalive.get(&ends.peer).copied());
-    if let Some(interval) = interval.flatten() {
-        schedule_keepalive(ends, interval);
-    }
-}
-
-/// Schedules the first probe of a connection.
-pub(super) fn schedule_keepalive(ends: Ends, interval: Duration) {
-    with_state(|state| {
-        // A side within a machine ends with its peer.
-        if !state.is_local(ends) {
-            let timer = Timer::Keepalive { ends: Box::new(ends), interval, unanswered: 0 };
-            state.fabric.schedule(Instant::now() + interval, timer);
-            wake_driver();
-        }
-    });
-}
-
-/// Sends a keepalive probe, and schedules the next one unless the connection has ended.
-pub(crate) fn keep_alive(now: Instant, ends: Ends, interval: Duration, mut unanswered: u32) {
-    if !ends.exists() {
-        return;
-    }
-    match path(ends) {
-        PathState::Busy => {}
-        PathState::Blocked => unanswered += 1,
-        PathState::Open if ends.reversed().exists() || has_packets(ends, now) => unanswered = 0,
-        PathState::Open => {
-            remove(ends, Cause::Reset);
-            return;
-        }
-    }
-    if unanswered > KEEPALIVE_PROBES {
-        return remove_silently(ends, Cause::Timeout);
-    }
-    let timer = Timer::Keepalive { ends: Box::new(ends), interval, unanswered };
-    with_state(|state| state.fabric.schedule(now + interval, timer));
-}
 
 /// Removes a side without a reset for its peer, which finds out when it next sends.
 pub(crate) fn remove_silently(ends: Ends, cause: Cause) {
@@ -111,26 +65,28 @@ pub(crate) fn retransmit(now: Instant, ends: Ends, since: Instant) {
     match path(ends) {
         PathState::Busy => {}
         PathState::Open if !has_packets(ends, now) => _ = remove(ends, Cause::Reset),
-        PathState::Blocked if now >= since + data_give_up() => _ = remove(ends, Cause::Timeout),
+        PathState::Blocked if now >= since + data_give_up() && !outlasts_retransmissions(ends) => {
+            _ = remove(ends, Cause::Timeout)
+        }
         _ => _ = with_state(|state| schedule_retransmission(state, now, ends, since)),
     }
 }
 
 /// Returns whether packets of a connection are still to arrive. A reset must not overtake them.
-fn has_packets(ends: Ends, now: Instant) -> bool {
+pub(super) fn has_packets(ends: Ends, now: Instant) -> bool {
     let has_packets = |ends| with_state(|state| state.fabric.has_packets(ends, now)) == Some(true);
     has_packets(ends) || has_packets(ends.reversed())
 }
 
 /// The path of a probe and of its answer.
-enum PathState {
+pub(super) enum PathState {
     Open,
     Blocked,
     /// Packets of this side wait in the fabric, so their retransmissions decide.
     Busy,
 }
 
-fn path(ends: Ends) -> PathState {
+pub(super) fn path(ends: Ends) -> PathState {
     with_state(|state| path_in(state, ends)).expect("the driver runs in a run")
 }
 
@@ -138,6 +94,11 @@ fn path_in(state: &mut State, ends: Ends) -> PathState {
     if state.fabric.has_waiting_packets(ends) {
         return PathState::Busy;
     }
+    round_trip(state, ends)
+}
+
+/// Returns whether a packet and its response would get through.
+pub(super) fn round_trip(state: &mut State, ends: Ends) -> PathState {
     let dropped = state.fabric.dropped_by(ends).map(Some);
     let (_, topology) = state.fabric_and_topology();
     let blocked = |ends: Ends| -> Option<Option<FaultId>> {

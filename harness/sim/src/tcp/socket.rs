@@ -11,9 +11,9 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, Wake, Waker, ready};
-use std::time::Duration;
 
 use async_trait::async_trait;
+use harness_env::net::TcpTimers;
 use harness_env::{Listener, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -22,8 +22,8 @@ use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
 use super::close::{close, close_with_reset};
 use super::expiry::release_port;
-use super::probe::{schedule_keepalive, start_keepalive};
 use super::slot::{AcceptQueue, Attempt, Slot, Socket};
+use super::timers::start_periodic_probes;
 use crate::ends::{Ends, connections_of, host_of};
 use crate::foreign_task::poll_paused;
 use crate::net::{OnHost, remove_closed_sockets, wake_driver};
@@ -170,7 +170,7 @@ pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<
     });
     own(process, ends.local);
     let stream = SimStream::new(process, ends, slot)?;
-    start_keepalive(process, ends);
+    start_periodic_probes(process, ends);
     Ok(Box::new(stream))
 }
 
@@ -244,8 +244,8 @@ impl Stream for SimStream {
         self.ends.peer
     }
 
-    fn start_keepalive(&mut self, interval: Duration) {
-        schedule_keepalive(self.ends, interval);
+    fn set_timers(&mut self, timers: TcpTimers) {
+        self.handle.slot.with_connection(|connection| connection.set_timers(timers));
     }
 
     fn close_with_reset(self: Box<Self>) {

@@ -68,7 +68,8 @@ impl Connection {
         match written {
             Poll::Pending => self.writer = Some(cx.waker().clone()),
             Poll::Ready(Ok(1..)) if self.is_local => self.record_local_write(),
-            Poll::Ready(_) => {}
+            Poll::Ready(Ok(bytes)) => self.count_written(bytes),
+            Poll::Ready(Err(_)) => {}
         }
         written.map_err(|error| self.report_once(error))
     }

@@ -327,7 +327,8 @@ impl Stack {
                 Some(target) => {
                     net::send(&request.theirs, &self.buffer[..FILLER], AT_ONCE)?;
                     let env = self.env.clone();
-                    let attempt = Box::pin(async move { env.connect(target).await });
+                    let attempt = async move { env.connect(target).await };
+                    let attempt = Box::pin(self.socket(number).options.limit_attempt(attempt));
                     self.socket(number).role = Role::Connecting(attempt, request.child);
                     return Ok(());
                 }

@@ -34,8 +34,6 @@ pub(super) struct Link {
     has_written_end: bool,
     /// Whether bytes have arrived that the program can no longer read.
     has_lost_bytes: bool,
-    /// Whether the stream probes the peer.
-    pub keeps_alive: bool,
     /// The process and the descriptor of the last `sendfile` or `splice`. No byte stays unread if there is one.
     holder: Option<(i32, i32)>,
 }
@@ -66,7 +64,6 @@ impl Link {
             has_read_end: false,
             has_written_end: false,
             has_lost_bytes: false,
-            keeps_alive: false,
             holder: None,
         }
     }

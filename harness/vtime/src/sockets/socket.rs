@@ -2,17 +2,18 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::task::Waker;
 
 use harness_env::Stream;
 use harness_env::host::BoxFuture;
+use harness_sim::socket_abi::Options;
+use harness_sim::socket_abi::address::covers;
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
 
 use super::link::Link;
-use super::options::Options;
 use super::relay::Inbox;
 
 pub(super) struct Socket {
@@ -93,13 +94,4 @@ impl Socket {
 pub(super) fn inode_of(fd: &OwnedFd) -> Option<u64> {
     let status = rustix::fs::fstat(fd).ok()?;
     (status.st_mode & libc::S_IFMT == libc::S_IFSOCK).then_some(status.st_ino)
-}
-
-fn covers(bound: SocketAddr, is_v6_only: bool, address: SocketAddr) -> bool {
-    let has_ip = match bound.ip() {
-        ip if !ip.is_unspecified() => ip == address.ip(),
-        IpAddr::V4(_) => address.is_ipv4(),
-        IpAddr::V6(_) => address.is_ipv6() || !is_v6_only,
-    };
-    has_ip && bound.port() == address.port()
 }

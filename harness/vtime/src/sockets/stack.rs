@@ -278,12 +278,7 @@ impl Stack {
         let is_closed = socket.events.contains(EventFlags::HUP);
         match &mut socket.role {
             Role::Connected(link) => {
-                if !link.keeps_alive
-                    && let Some(interval) = socket.options.keepalive()
-                {
-                    link.stream.start_keepalive(interval);
-                    link.keeps_alive = true;
-                }
+                link.stream.set_timers(socket.options.timers());
                 if is_closed && socket.options.resets_at_close() {
                     socket.events |= EventFlags::ERR;
                 }
