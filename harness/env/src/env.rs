@@ -106,6 +106,14 @@ impl Env {
         self.host.descriptors_max()
     }
 
+    /// Returns a future that completes when the simulator asks this process to stop, as with `SIGTERM`.
+    ///
+    /// Calling this method is like installing a signal handler: a process that has never called it
+    /// is killed immediately instead. Outside the simulator, the future never completes.
+    pub fn terminated(&self) -> impl Future<Output = ()> + Send + Unpin + use<> {
+        self.host.terminated()
+    }
+
     /// Returns the time of the machine's wall clock.
     pub fn wall(&self) -> WallTime {
         self.host.wall()

@@ -106,6 +106,12 @@ pub trait Host: Send + Sync + 'static {
     /// Returns the probability that a [`crate::Preemption::point`] sleeps. 0 on a real machine.
     fn preemption(&self) -> f64;
 
+    /// See [`Env::terminated`](crate::Env::terminated).
+    #[doc(hidden)]
+    fn terminated(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Returns how many files and sockets the process may have open, if its sockets count towards
     /// such a limit.
     fn descriptors_max(&self) -> Option<u64> {

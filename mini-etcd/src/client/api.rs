@@ -57,6 +57,9 @@ impl Client {
     /// As [`Client::new`], with further settings.
     pub fn with_options(env: &Env, name: &str, config: Config, options: Options) -> Client {
         let Config { endpoints, generation } = config;
+        if let Some(race) = &options.race {
+            race.register(name);
+        }
         let dialler = Dialler { env: env.clone(), name: name.into(), generation, options };
         let (tasks, conn) = (env.tasks(), Arc::new(Conn::new(dialler, &endpoints)));
         for addr_conn in conn.addr_conns() {

@@ -3,7 +3,7 @@
 //! It only delays goroutines. The idle lease stream is not reopened until two calls have overlapped, and later calls
 //! wait until it is. The client's own pool then loses the quota or keeps it, depending on its release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,16 +26,29 @@ pub enum Direction {
 
 /// The directions for clients, by their names. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Race(Arc<watch::Sender<BTreeMap<String, Direction>>>);
+pub struct Race {
+    directions: Arc<watch::Sender<BTreeMap<String, Direction>>>,
+    clients: Arc<Lock<BTreeSet<String>>>,
+}
 
 // No method panics while it changes the directions.
 impl std::panic::UnwindSafe for Race {}
 impl std::panic::RefUnwindSafe for Race {}
 
 impl Race {
+    /// Returns the names of the clients that can be directed.
+    #[doc(hidden)]
+    pub fn clients(&self) -> BTreeSet<String> {
+        self.clients.lock().clone()
+    }
+
+    pub(super) fn register(&self, client: &str) {
+        self.clients.lock().insert(client.to_owned());
+    }
+
     /// Gives the clients with a name a direction, or leaves them to chance again.
     pub fn direct(&self, client: &str, direction: Option<Direction>) {
-        self.0.send_modify(|all| {
+        self.directions.send_modify(|all| {
             all.remove(client);
             all.extend(direction.map(|it| (client.to_owned(), it)));
         });
@@ -43,13 +56,13 @@ impl Race {
 
     /// Waits until the direction of a client is not `direction`.
     pub async fn changed(&self, client: &str, direction: &Direction) {
-        drop(self.0.subscribe().wait_for(|all| all.get(client) != Some(direction)).await);
+        drop(self.directions.subscribe().wait_for(|all| all.get(client) != Some(direction)).await);
     }
 
     /// Returns when a client may reopen its lease stream. The caller has to do so without yielding.
     pub(super) async fn conduct(&self, (machine, client): (&str, &str), calls: &Calls) {
         loop {
-            let Some(direction) = self.0.borrow().get(client).cloned() else { return };
+            let Some(direction) = self.directions.borrow().get(client).cloned() else { return };
             if matches!(&direction, Direction::Always(only) if only != machine) {
                 return;
             }
