@@ -6,6 +6,7 @@ use harness_env::WallTime;
 
 use crate::machine::MachineSpec;
 use crate::record::{EventSink, ProgressSink};
+use crate::watchdog::StallSink;
 
 /// The configuration of a run.
 #[derive(Clone)]
@@ -16,6 +17,9 @@ pub struct Config {
     pub(crate) preemption: f64,
     pub(crate) allows_tokio_spawn: bool,
     pub(crate) allows_signals: bool,
+    pub(crate) simulates_libc: bool,
+    pub(crate) separates_pods: bool,
+    pub(crate) on_stall: Option<StallSink>,
     pub(crate) digest_trace: bool,
     pub(crate) compare_with: Option<Arc<[u16]>>,
     pub(crate) on_event: Option<EventSink>,
@@ -32,6 +36,9 @@ impl Config {
             preemption: 0.0,
             allows_tokio_spawn: true,
             allows_signals: false,
+            simulates_libc: false,
+            separates_pods: false,
+            on_stall: None,
             digest_trace: false,
             compare_with: None,
             on_event: None,
@@ -45,6 +52,28 @@ impl Config {
     pub fn allow_signals(mut self) -> Self {
         self.allows_signals = true;
         self
+    }
+
+    /// Sets whether programs can use `tokio::net`, name lookups and `spawn_blocking`. The director
+    /// then has to call [`World::set_system`](crate::World::set_system).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn simulate_libc(self, simulates_libc: bool) -> Self {
+        Config { simulates_libc, ..self }
+    }
+
+    /// Lets network faults affect the traffic between the pods of one machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn separate_pods(self) -> Self {
+        Config { separates_pods: true, ..self }
+    }
+
+    /// Calls `sink` on another thread, once per real second in which no poll has finished.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_stall(self, sink: StallSink) -> Self {
+        Config { on_stall: Some(sink), ..self }
     }
 
     /// Adds a machine.

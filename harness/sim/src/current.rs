@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::process_state::ProcessId;
-use crate::state::with_state;
+use crate::state::{peek_state, with_state};
 
 thread_local! {
     static CURRENT: Cell<Option<ProcessId>> = const { Cell::new(None) };
@@ -16,7 +16,18 @@ pub(crate) fn process() -> Option<ProcessId> {
     CURRENT.get()
 }
 
+/// Returns whether the running code belongs to a process that has ended.
+pub(crate) fn is_dead() -> bool {
+    process().and_then(|id| peek_state(|state| state.processes[id].is_alive())) == Some(false)
+}
+
 impl crate::World {
+    /// Returns whether the running process was killed in the middle of this poll.
+    #[doc(hidden)]
+    pub fn is_caller_dead(&self) -> bool {
+        is_dead()
+    }
+
     /// Returns the [id](crate::Process::id) of the running process, or `None` in the director.
     #[doc(hidden)]
     pub fn current_process(&self) -> Option<usize> {

@@ -14,7 +14,9 @@ use async_trait::async_trait;
 use harness_env::disk::{Disk, File, Open};
 use turmoil_fs::shim::std::fs;
 
+use crate::io_events::stop_if_interrupted;
 use crate::state::with_state;
+use crate::{current, io_events};
 
 /// The kinds of calls, which faults treat differently.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,7 @@ impl SimDisk {
 
 /// Applies the faults and the latency of the disk, then calls `f` on its files.
 async fn call<T>(machine: usize, kind: Call, f: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    stop_if_interrupted().await;
     let latency = with_state(|state| {
         let faults = state.machines[machine].disk_faults.clone();
         if let Some(fault) = faults.failing {
@@ -90,8 +93,14 @@ async fn call<T>(machine: usize, kind: Call, f: impl FnOnce() -> io::Result<T>) 
         disk
     });
     let disk = disk.ok_or_else(|| io::Error::other("the run is over"))?;
-    let _entered = disk.enter();
-    f()
+    let entered = disk.enter();
+    let result = f();
+    drop(entered);
+    if let Some(process) = current::process().filter(|_| kind == Call::Sync) {
+        io_events::report_sync(process);
+        stop_if_interrupted().await;
+    }
+    result
 }
 
 #[async_trait]

@@ -4,6 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use turmoil_net::{NetstatEntry, NetstatState, Packet, TcpFlags, TcpSegment, Transport};
 
+use crate::hairpin;
+
 /// One side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Ends {
@@ -31,7 +33,8 @@ impl Ends {
 
     /// Returns the other side.
     pub fn reversed(self) -> Self {
-        Ends::on(self.host, self.peer, self.local)
+        let source = hairpin::source(self.local.ip(), self.peer.ip());
+        Ends::on(self.host, hairpin::resolve_socket(self.peer), (source, self.local.port()).into())
     }
 
     /// Returns the entry of the kernel, unless the connection has ended there.

@@ -58,6 +58,40 @@ pub(crate) fn replace(source: Source) -> Source {
     if is_armed() { SOURCE.replace(Some(source)).unwrap_or_default() } else { source }
 }
 
+/// A thread's clocks and random numbers.
+#[derive(Default)]
+pub(crate) struct Snapshot {
+    source: Option<Source>,
+    monotonic: Option<libc::timespec>,
+    wall: Option<i64>,
+    wall_reads: i64,
+}
+
+impl Snapshot {
+    pub fn take() -> Self {
+        Snapshot {
+            source: SOURCE.get(),
+            monotonic: MONOTONIC.get(),
+            wall: WALL.get(),
+            wall_reads: WALL_READS.get(),
+        }
+    }
+
+    pub fn restore(&self) {
+        SOURCE.set(self.source);
+        MONOTONIC.set(self.monotonic);
+        WALL.set(self.wall);
+        WALL_READS.set(self.wall_reads);
+    }
+}
+
+/// Returns the running process's next random number.
+pub(crate) fn draw() -> u64 {
+    let (random, bits) = next(source().random);
+    replace(Source { random, ..source() });
+    bits
+}
+
 /// Returns whether the overrides are active on this thread.
 pub fn is_armed() -> bool {
     SOURCE.get().is_some()
@@ -134,4 +168,4 @@ unsafe fn fill(buf: *mut u8, len: usize) -> bool {
 }
 
 #[cfg(target_os = "linux")]
-pub(crate) mod interposed;
+mod interposed;

@@ -17,6 +17,7 @@ use tracing::{Level, Metadata, Subscriber, span};
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::registry::LookupSpan;
 
+use crate::posix::on_run_thread;
 use crate::record::{Event, StepDescription, StepTime, without_meta};
 use crate::state::with_state;
 use crate::{current, logs};
@@ -73,12 +74,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Recorder {
                 );
             }
             event.record(&mut fields);
-            logs::record(metadata, fields);
+            on_run_thread(|| logs::record(metadata.target(), metadata.level(), fields));
         }
         if is_ours(metadata) {
             let mut fields = Fields::default();
             event.record(&mut fields);
-            record(metadata.level(), fields);
+            on_run_thread(|| record(metadata.level(), fields));
         }
     }
 }

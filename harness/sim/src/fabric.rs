@@ -146,7 +146,7 @@ impl Fabric {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         let key = key_of(&packet, segment);
         if segment.flags.rst {
-            self.mark_gone(Ends::new(key.dst(), key.src()));
+            self.mark_gone(Ends::new(key.src(), key.dst()).reversed());
         }
         if segment.flags.syn && !segment.flags.ack && self.dropped.remove(&key).is_some() {
             self.dropped.remove(&key.reversed());
@@ -349,13 +349,12 @@ impl Fabric {
             Transport::Udp(_) => false,
         };
         let mut timed_out = Vec::new();
-        for (local, peer, has_retransmitted) in [
-            (key.src(), key.dst(), waiting.packets.iter().any(retransmits)),
-            (key.dst(), key.src(), !waiting.packets.iter().all(retransmits)),
-        ] {
-            if has_retransmitted {
-                timed_out.push(Ends::new(local, peer));
-            }
+        let sender = Ends::new(key.src(), key.dst());
+        if waiting.packets.iter().any(retransmits) {
+            timed_out.push(sender);
+        }
+        if !waiting.packets.iter().all(retransmits) {
+            timed_out.push(sender.reversed());
         }
         if waiting.held_by.is_some() && !waiting.handshake {
             waiting.has_timeout = false;

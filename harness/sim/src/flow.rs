@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
 use crate::fault::FaultId;
+use crate::hairpin;
 use crate::link::Link;
 use crate::luck;
 use crate::retransmission::retransmissions;
@@ -35,6 +36,10 @@ impl FlowKey {
 
     /// Returns the other direction of the same connection.
     pub fn reversed(self) -> Self {
+        if hairpin::is_alias(self.dst().ip()) {
+            let source = SocketAddr::new(hairpin::alias(self.src().ip()), self.src().port());
+            return FlowKey::new(hairpin::resolve_socket(self.dst()), source);
+        }
         FlowKey(self.0 >> 48 | (self.0 & ((1 << 48) - 1)) << 48)
     }
 

@@ -24,7 +24,7 @@ use tokio::task::{Id, coop};
 use crate::process_state::{ProcessId, RunState};
 use crate::process_task::{self, Turn};
 use crate::state::{State, with_state};
-use crate::{busy_loop, current, panics};
+use crate::{busy_loop, current, panics, posix, task_order, watchdog};
 
 thread_local! {
     static TASKS: RefCell<BTreeMap<Id, ForeignTask>> = const { RefCell::new(BTreeMap::new()) };
@@ -72,16 +72,20 @@ pub(crate) fn install(builder: &mut Builder) -> &mut Builder {
         // the wakers of those that still wait, so none may wait when the next task is polled.
         .event_interval(1)
         .on_task_spawn(|task| {
-            if let Some(process) = current::process().filter(|_| !IS_OWN.get()) {
-                let task_state = ForeignTask { process, cause: current::cause(), held_at: None };
-                TASKS.with_borrow_mut(|tasks| tasks.insert(task.id(), task_state));
-            }
+            posix::on_run_thread(|| assign(task.id()));
         })
         .on_before_task_poll(|task| before_poll(task.id()))
         .on_after_task_poll(|_| after_poll())
         .on_task_terminate(|task| {
             TASKS.with_borrow_mut(|tasks| tasks.remove(&task.id()));
         })
+}
+
+fn assign(task: Id) {
+    if let Some(process) = current::process().filter(|_| !IS_OWN.get()) {
+        let task_state = ForeignTask { process, cause: current::cause(), held_at: None };
+        TASKS.with_borrow_mut(|tasks| tasks.insert(task, task_state));
+    }
 }
 
 /// Adds a hook that panics when a program or the director calls `tokio::spawn`.
@@ -97,6 +101,7 @@ pub(crate) fn refuse(builder: &mut Builder) -> &mut Builder {
 }
 
 fn before_poll(id: Id) {
+    posix::sharing::before_poll(id);
     let task = TASKS.with_borrow(|tasks| tasks.get(&id).copied());
     let run_state = task.and_then(|task| {
         with_state(|state| state.process(task.process).map_or(RunState::Dead, |it| it.run_state))
@@ -108,11 +113,14 @@ fn before_poll(id: Id) {
             process_task::count_poll();
             if with_state(|state| state.processes[task.process].should_yield()) == Some(true) {
                 postpone(task.process);
+            } else {
+                task_order::vary_budget(task.process);
             }
         }
         Some(RunState::Paused) => hold(id, task),
         Some(RunState::Dead) | None => {
             TASKS.with_borrow_mut(|tasks| tasks.remove(&id));
+            posix::after_poll();
             resume_unwind(Box::new(Discarded));
         }
     }
@@ -129,11 +137,11 @@ fn begin_active_poll() {
 }
 
 /// Prevents the next poll from making progress, by using up its budget.
-fn postpone(process: ProcessId) {
+pub(crate) fn postpone(process: ProcessId) {
     // An unused unit restores the budget that it was taken from. Keeping the last one shortens
     // this loop from 128 rounds to one, which was most of the cost of a pause.
     drop(LAST_UNIT.take().map(ManuallyDrop::into_inner));
-    while coop::has_budget_remaining() {
+    for _ in (0..task_order::BUDGET_MAX).take_while(|_| coop::has_budget_remaining()) {
         if let Poll::Ready(unit) = coop::poll_proceed(&mut Context::from_waker(Waker::noop())) {
             LAST_UNIT.set(Some(ManuallyDrop::new(unit)));
         }
@@ -172,8 +180,28 @@ pub(crate) fn poll_paused(context: &Context<'_>) -> Poll<()> {
     Poll::Pending
 }
 
+/// Returns whether the running task has to yield or stop at its next timer, channel or socket.
+pub(crate) fn is_postponed() -> bool {
+    POSTPONED.get().is_some()
+}
+
+/// Calls `f` as if the task were not postponed, because a C function cannot yield.
+#[inline(always)]
+pub(crate) fn without_yielding<T>(f: impl FnOnce() -> T) -> T {
+    let postponed = POSTPONED.take();
+    let result = f();
+    POSTPONED.set(postponed);
+    result
+}
+
 fn after_poll() {
+    end_turn();
+    posix::after_poll();
     POSTPONED.set(None);
+    watchdog::switch_to(None);
+}
+
+fn end_turn() {
     let Some((id, turn)) = POLLED.take() else { return panics::deliver() };
     process_task::report_panic();
     let cause = turn.end();
@@ -190,7 +218,7 @@ pub(crate) fn block_on<F: Future>(runtime: &Runtime, future: F) -> F::Output {
     let mut counted = std::future::poll_fn(|context| {
         begin_active_poll();
         let polled = future.as_mut().poll(context);
-        panics::deliver();
+        after_poll();
         polled
     });
     loop {

@@ -7,17 +7,23 @@
 //! The original waits for the copy. One process of a family therefore computes at a time. A process with several
 //! jobs gives each of them a `Server`, which forks in its place.
 
+mod run_process;
+
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness_env::Lock;
 use harness_env::real::HANGUP_THREAD;
+#[doc(hidden)]
+pub use run_process::{RunProcess, cpu_time, is_run_process, kill_with_parent};
 
 /// The thread of the run, and the one that waits for its end.
 const THREADS_MAX: usize = 2;
-/// How often [`Server::start`] looks for a thread that was joined, but that the kernel still lists.
+/// How often [`has_at_most_threads`] looks for a thread that was joined, but that the kernel still lists.
 const LOOKS_MAX: usize = 100;
 
 /// The name of a thread that does not prevent a fork, because it works only while it holds [`AWAKE`].
@@ -79,12 +85,8 @@ impl Server {
     ///
     /// # Errors
     /// The process has another thread, or the operating system refuses.
-    #[expect(clippy::disallowed_methods, reason = "no run is under way")]
     pub fn start(serve: impl FnOnce(UnixStream)) -> io::Result<Server> {
-        // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.
-        for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > 1)) {
-            std::thread::sleep(std::time::Duration::from_millis(1));
-        }
+        has_at_most_threads(1);
         let (stream, other) = UnixStream::pair()?;
         let Some(process) = copy(1)? else {
             drop(stream);
@@ -123,6 +125,17 @@ pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
     }));
 }
 
+/// Returns whether at most `limit` threads can hold a lock, after giving joined ones time to disappear.
+#[doc(hidden)]
+#[expect(clippy::disallowed_methods, reason = "no run is under way")]
+pub fn has_at_most_threads(limit: usize) -> bool {
+    // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.
+    for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > limit)) {
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    count_threads().is_ok_and(|it| it <= limit)
+}
+
 /// Counts the threads that can hold a lock.
 fn count_threads() -> io::Result<usize> {
     let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
@@ -156,14 +169,19 @@ fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
 
 /// Waits for the end of a child.
 fn has_succeeded(child: libc::pid_t) -> bool {
+    wait_for(child).is_ok_and(|status| status.success())
+}
+
+fn wait_for(child: libc::pid_t) -> io::Result<ExitStatus> {
     let mut status = 0;
     // SAFETY: `status` is valid for the call.
     while unsafe { libc::waitpid(child, &raw mut status, 0) } < 0 {
-        if io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
-            return false;
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
         }
     }
-    status == 0
+    Ok(ExitStatus::from_raw(status))
 }
 
 /// Ends the process at once, also in the middle of a run. It drops nothing and flushes no buffer.

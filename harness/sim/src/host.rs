@@ -15,7 +15,7 @@ use crate::process_state::ProcessId;
 use crate::process_task::ProcessTask;
 use crate::state::with_state;
 use crate::tcp::socket;
-use crate::{cpu, disk, luck, own_task, udp};
+use crate::{cpu, disk, io_events, luck, own_task, posix, termination, udp};
 
 /// The machine as one process sees it. The state is in the thread-local of the run.
 pub(crate) struct SimHost {
@@ -40,7 +40,12 @@ impl Host for SimHost {
     }
 
     fn connect(&self, addr: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-        Box::pin(socket::connect(self.process, addr))
+        let SimHost { process, identity: Identity { ip, .. }, .. } = *self;
+        Box::pin(async move {
+            io_events::stop_if_interrupted().await;
+            let stream = socket::connect(process, posix::route(process, ip, addr)?).await?;
+            Ok(Box::new(stream) as Box<dyn Stream>)
+        })
     }
 
     fn bind_datagrams(&self, port: u16) -> io::Result<Box<dyn DatagramPort>> {
@@ -74,6 +79,10 @@ impl Host for SimHost {
                 tokio::time::sleep_until(until).await;
             }
         })
+    }
+
+    fn terminated(&self) -> BoxFuture<'static, ()> {
+        posix::on_run_thread(|| termination::subscribe(self.process))
     }
 
     fn preemption(&self) -> f64 {

@@ -19,10 +19,14 @@ pub mod fault;
 mod flow;
 mod foreign_task;
 pub mod fork;
+mod hairpin;
 mod host;
 mod instant;
+#[doc(hidden)]
+pub mod io_events;
 mod library_seeds;
 pub mod link;
+mod log_records;
 mod logs;
 mod luck;
 mod machine;
@@ -32,6 +36,8 @@ mod network_driver;
 mod own_task;
 mod packet_digest;
 mod panics;
+#[doc(hidden)]
+pub mod posix;
 mod process;
 mod process_state;
 mod process_task;
@@ -46,8 +52,12 @@ pub mod socket_abi;
 mod state;
 mod task_order;
 mod tcp;
+mod termination;
+mod tokio_check;
 mod topology;
 mod udp;
+#[doc(hidden)]
+pub mod watchdog;
 pub mod world;
 
 pub use config::Config;

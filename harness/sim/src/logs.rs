@@ -3,7 +3,7 @@
 //! They are not part of the digest, so adding a log line does not change a run. Memory is bounded:
 //! only the most recent events are kept, and long values are truncated.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::LazyLock;
@@ -49,6 +49,8 @@ pub(crate) type Listener = Rc<dyn Fn(&Event)>;
 
 thread_local! {
     static KEPT: RefCell<VecDeque<Event>> = const { RefCell::new(VecDeque::new()) };
+    static CAPACITY: Cell<usize> = const { Cell::new(KEPT_EVENTS) };
+    static HAS_DROPPED: Cell<bool> = const { Cell::new(false) };
     static LISTENERS: RefCell<Vec<Listener>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -86,13 +88,14 @@ fn is_user(target: &str) -> bool {
     !CLUSTER_CRATES.contains(&target.split(':').next().unwrap_or(target))
 }
 
-fn is_kept(metadata: &Metadata<'_>) -> bool {
-    *metadata.level() <= Level::INFO && is_user(metadata.target())
+fn is_kept(target: &str, level: &Level) -> bool {
+    *level <= Level::INFO && is_user(target)
 }
 
 /// Returns whether an event or span is kept or printed.
 pub(crate) fn wants(metadata: &Metadata<'_>) -> bool {
-    is_kept(metadata) || RUST_LOG.selects(metadata.target(), metadata.level())
+    is_kept(metadata.target(), metadata.level())
+        || RUST_LOG.selects(metadata.target(), metadata.level())
 }
 
 /// Returns the most verbose level that `RUST_LOG` prints.
@@ -125,22 +128,23 @@ pub(crate) fn event_in(
     })
 }
 
-pub(crate) fn record(metadata: &Metadata<'_>, fields: Fields) {
+pub(crate) fn record(target: &str, level: &Level, fields: Fields) {
     let process = current::process();
     // The destructors of a killed process still run here, but would not on a real machine.
     if with_state(|state| state.process(process?).map(|it| it.is_alive())) == Some(Some(false)) {
         return;
     }
-    let Some(event) = event_in(process, metadata.level().as_str(), fields.message) else { return };
+    let Some(event) = event_in(process, level.as_str(), fields.message) else { return };
     let mut event = Event { kind: fields.kind, fields: fields.others, ..event };
-    if RUST_LOG.selects(metadata.target(), metadata.level()) {
+    if RUST_LOG.selects(target, level) {
         eprintln!("{event}");
     }
-    if is_kept(metadata) {
+    if is_kept(target, level) {
         LISTENERS.with_borrow(Vec::clone).iter().for_each(|listener| listener(&event));
         event.fields.values_mut().chain([&mut event.message, &mut event.kind]).for_each(truncate);
         KEPT.with_borrow_mut(|kept| {
-            if kept.len() == KEPT_EVENTS {
+            if kept.len() == CAPACITY.get() {
+                HAS_DROPPED.set(true);
                 kept.pop_front();
             }
             kept.push_back(event);
@@ -184,10 +188,22 @@ impl World {
         last(RECENT_EVENTS)
     }
 
-    /// Returns the simulated servers' events and the user's last 1,000 events, ordered by time.
+    /// Sets how many of the user's events are kept. The default is 1,000.
+    #[doc(hidden)]
+    pub fn keep_logs(&self, capacity: usize) {
+        CAPACITY.set(capacity);
+    }
+
+    /// Returns whether the user's code has logged more events than are kept.
+    #[doc(hidden)]
+    pub fn has_dropped_logs(&self) -> bool {
+        HAS_DROPPED.get()
+    }
+
+    /// Returns the simulated servers' events and the user's kept events, ordered by time.
     #[doc(hidden)]
     pub fn events(&self) -> Vec<Event> {
-        let mut events = last(KEPT_EVENTS);
+        let mut events = last(usize::MAX);
         with_state(|state| events.extend_from_slice(&state.record.events));
         // A user's event has the id of the next recorded event, and the sort is stable.
         events.sort_by_key(|event| event.id);

@@ -8,6 +8,8 @@ use std::task::Waker;
 
 use turmoil_net::{EnterGuard, HostId, Net, Packet};
 
+use crate::hairpin;
+
 thread_local! {
     static NET: RefCell<Option<EnterGuard>> = const { RefCell::new(None) };
     /// Whether a kernel may have packets to send.
@@ -45,7 +47,9 @@ pub(crate) fn wake_driver() {
 }
 
 /// Passes a packet to the kernel of its destination.
-pub(crate) fn deliver(packet: Packet) {
+pub(crate) fn deliver(mut packet: Packet) {
+    packet.src = hairpin::source(packet.src, packet.dst);
+    packet.dst = hairpin::resolve(packet.dst);
     with_net(|net| net.deliver(packet));
 }
 
@@ -59,6 +63,11 @@ pub(crate) fn collect(packets: &mut Vec<Packet>) {
 /// Returns the number of calls of [`collect`].
 pub(crate) fn collections() -> u64 {
     COLLECTIONS.get()
+}
+
+/// Returns false once the run has ended.
+pub(crate) fn is_running() -> bool {
+    IS_RUNNING.get()
 }
 
 pub(crate) fn is_dirty() -> bool {

@@ -15,6 +15,7 @@ use crate::ends::Ends;
 use crate::fabric::{Delivery, NetworkEvent, Response, Timer};
 use crate::net::{self, is_dirty, set_driver, wake_driver};
 use crate::packet_digest::PacketDigest;
+use crate::posix::sharing;
 use crate::record::{StepDescription, StepTime};
 use crate::state::{State, with_state};
 use crate::tcp::probe::remove_silently;
@@ -86,28 +87,35 @@ impl Driver {
     fn deliver(&mut self) {
         self.inbound.drain(..).for_each(segment::receive);
     }
+}
 
-    /// Passes the outbound packets of all kernels to the fabric.
-    fn collect(&mut self, now: Instant) {
-        net::collect(&mut self.outbound);
-        self.route_outbound(now);
-        if close::finish_closes(&mut self.outbound) {
-            self.route_outbound(now);
-        }
+/// Passes the outbound packets of all kernels to the fabric.
+fn collect(outbound: &mut Vec<Packet>, now: Instant) {
+    net::collect(outbound);
+    route_outbound(outbound, now);
+    if close::finish_closes(outbound) {
+        route_outbound(outbound, now);
     }
+}
 
-    fn route_outbound(&mut self, now: Instant) {
-        with_state(|state| {
-            let elapsed = state.elapsed(now);
-            for packet in self.outbound.drain(..) {
-                segment::record_sent(state, now, &packet);
-                if !state.fabric.is_redundant(&packet) {
-                    route(state, now, elapsed, packet);
-                }
+fn route_outbound(outbound: &mut Vec<Packet>, now: Instant) {
+    with_state(|state| {
+        let elapsed = state.elapsed(now);
+        for packet in outbound.drain(..) {
+            segment::record_sent(state, now, &packet);
+            if !state.fabric.is_redundant(&packet) {
+                route(state, now, elapsed, packet);
             }
-            state.fabric.sweep(now);
-        });
-    }
+        }
+        state.fabric.sweep(now);
+    });
+}
+
+/// Does the driver's work for a caller that cannot wait for it.
+pub(crate) fn collect_now() {
+    collect(&mut Vec::new(), Instant::now());
+    // It has to set its timer for the new packets.
+    wake_driver();
 }
 
 impl Future for Driver {
@@ -115,6 +123,7 @@ impl Future for Driver {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
+        sharing::end_chain();
         set_driver(cx.waker());
         let now = Instant::now();
         loop {
@@ -134,7 +143,7 @@ impl Future for Driver {
                     cx.waker().wake_by_ref();
                     return Poll::Pending;
                 }
-                this.collect(now);
+                collect(&mut this.outbound, now);
                 continue;
             }
             let Some(next) = with_state(|state| state.fabric.next_due()).flatten() else {

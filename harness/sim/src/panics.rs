@@ -4,6 +4,7 @@
 //! state. Listeners are called after the poll.
 
 use std::cell::{Cell, RefCell};
+use std::panic::PanicHookInfo;
 use std::rc::Rc;
 use std::sync::Once;
 
@@ -11,7 +12,7 @@ use crate::logs::{Listener, event_in};
 use crate::process_state::ProcessId;
 use crate::record::Event;
 use crate::world::World;
-use crate::{current, entropy, process_task};
+use crate::{current, entropy, posix, process_task, refused_call};
 
 thread_local! {
     /// Checked after every poll, so it is cheaper to read than the queue.
@@ -47,13 +48,23 @@ pub(crate) fn install_hook() {
             if !entropy::is_armed() {
                 return default(info);
             }
-            let process = current::process();
-            QUEUE
-                .with_borrow_mut(|queue| queue.push((process, process_task::describe_panic(info))));
-            HAS_QUEUED.set(true);
-            if process.is_some() { process_task::record_panic(info) } else { default(info) }
+            refused_call::refuse_panic(process_task::payload_text(info.payload()));
+            if posix::on_run_thread(|| record(info)).is_none() {
+                default(info);
+            }
         }));
     });
+}
+
+/// Returns the process that has panicked.
+fn record(info: &PanicHookInfo<'_>) -> Option<ProcessId> {
+    let process = current::process();
+    // A killed process's code would not have run on a real machine, and gets false results here.
+    if !(posix::is_inside() && current::is_dead()) {
+        QUEUE.with_borrow_mut(|queue| queue.push((process, process_task::describe_panic(info))));
+        HAS_QUEUED.set(true);
+    }
+    process.inspect(|_| process_task::record_panic(info))
 }
 
 /// Passes the queued panics to the listeners.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::current;
 use crate::process_state::{Exit, ProcessId, RunState};
 use crate::state::with_state;
 use crate::tcp::close::close;
+use crate::{current, posix};
 
 /// A handle of a process. It stays valid after the end of the process.
 #[derive(Clone)]
@@ -67,6 +67,7 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
             close(&slot);
         }
     }
+    posix::release_locks(id);
     for task in tasks.into_values() {
         task.abort();
     }

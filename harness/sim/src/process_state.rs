@@ -11,6 +11,7 @@ use tokio::task::AbortHandle;
 
 use crate::entropy;
 use crate::record::ComponentState;
+use crate::state::with_state;
 use crate::tcp::slot::Slot;
 
 pub(crate) type ProcessId = usize;
@@ -56,6 +57,8 @@ pub(crate) enum RunState {
 pub(crate) enum Series {
     Main,
     Aside,
+    /// Containers, which share their address.
+    InPod,
 }
 
 pub(crate) struct ProcessState {
@@ -79,7 +82,26 @@ pub(crate) struct ProcessState {
     pub refused_call: Option<String>,
     /// Decides which tasks yield, if the process [shuffles them](crate::task_order).
     pub task_order: Option<harness_env::Rng>,
+    /// Decides how much a read returns, if the process [splits reads](crate::task_order).
+    pub read_sizes: Option<harness_env::Rng>,
+    /// Decides where tasks yield in the middle of a poll.
+    pub budgets: Option<harness_env::Rng>,
+    /// Set if the process handles [termination](crate::termination).
+    pub termination: Option<watch::Sender<bool>>,
     pub exit: watch::Sender<Option<Exit>>,
+}
+
+pub(crate) fn is_alive(process: ProcessId) -> bool {
+    with_state(|state| state.processes[process].is_alive()) == Some(true)
+}
+
+pub(crate) fn is_running(process: ProcessId) -> bool {
+    with_state(|state| state.processes[process].run_state) == Some(RunState::Running)
+}
+
+/// See [`ProcessState::may_run`].
+pub(crate) fn may_run(process: ProcessId, waker: &Waker) -> bool {
+    with_state(|state| state.processes[process].may_run(waker)) == Some(true)
 }
 
 impl ProcessState {

@@ -15,7 +15,7 @@ use harness_env::host::BoxFuture;
 use crate::process::end_process;
 use crate::process_state::{Exit, ProcessId};
 use crate::state::with_state;
-use crate::{current, entropy, panics, refused_call};
+use crate::{current, entropy, panics, posix, refused_call, task_order, watchdog};
 
 thread_local! {
     static POLLS: Cell<u64> = const { Cell::new(0) };
@@ -43,7 +43,6 @@ pub(crate) fn count_poll() {
 
 /// Stores the message of a panic, with its source location.
 pub(crate) fn record_panic(info: &PanicHookInfo<'_>) {
-    refused_call::refuse_panic(payload_text(info.payload()));
     PANIC.set(Some(describe_panic(info)));
 }
 
@@ -82,6 +81,8 @@ impl Turn {
     fn with_source(process: ProcessId, cause: Option<u64>, source: entropy::Source) -> Self {
         // A program can catch its own panics.
         PANIC.set(None);
+        posix::sharing::begin_turn(process);
+        watchdog::switch_to(Some(process));
         let outer_source = entropy::replace(source);
         let (outer_process, outer_cause) = current::replace(Some(process), cause);
         Turn { process, outer_process, outer_cause, outer_source, random: source.random }
@@ -132,6 +133,7 @@ impl Future for ProcessTask {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
+        task_order::vary_budget(id);
         let turn = Turn::with_source(id, self.cause, source);
         let inner = self.inner.as_mut().expect("the task has not completed");
         let polled = match catch_unwind(AssertUnwindSafe(|| inner.as_mut().poll(cx))) {
@@ -171,7 +173,7 @@ fn panic_message(payload: &(dyn Any + Send)) -> String {
     PANIC.take().unwrap_or_else(|| payload_text(payload).to_owned())
 }
 
-fn payload_text(payload: &(dyn Any + Send)) -> &str {
+pub(crate) fn payload_text(payload: &(dyn Any + Send)) -> &str {
     match (payload.downcast_ref::<&str>(), payload.downcast_ref::<String>()) {
         (Some(text), _) => text,
         (None, Some(text)) => text,

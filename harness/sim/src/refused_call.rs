@@ -1,4 +1,5 @@
-//! Calls that do not work in a simulated program: threads, sockets of the operating system, signals.
+//! Calls that do not work in a simulated program: free threads and child processes, and also sockets
+//! and signals unless the run [simulates them](crate::posix).
 //!
 //! The functions of the C library behind them fail while a process of a run is running. A program can hide
 //! such an error or repeat the call forever, so the call also ends the process, with an explanation.
@@ -11,11 +12,23 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 
 use crate::current;
+use crate::posix::{self, Role, on_run_thread};
 use crate::process_state::ProcessId;
+use crate::socket_abi::Errno;
 use crate::state::with_state;
 
 /// The beginning of tokio's panic message on a runtime without I/O. There is no typed interface.
 const NO_IO: &str = "A Tokio 1.x context was found, but IO is disabled";
+
+/// The same for `block_in_place` and for a nested `block_on`.
+const NEEDS_THREADS: [&str; 2] = [
+    "can call blocking only when running on the multi-threaded",
+    "Cannot start a runtime from within a runtime",
+];
+
+/// Without debug information, a function of these crates is not taken for the caller.
+const PLUMBING: [&str; 9] =
+    ["alloc", "core", "futures_util", "mio", "socket2", "std", "tokio", "send_wrapper", "__rustc"];
 
 /// Parts of the paths of source files that do not belong to the program.
 const LIBRARIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/checkouts/"];
@@ -32,8 +45,12 @@ thread_local! {
 
 /// The kind of a call.
 #[derive(Clone, Copy)]
-enum Call {
+pub(crate) enum Call {
+    BlockingSocket,
     Command,
+    OtherDescriptor,
+    Resolver,
+    Runtime,
     Signal,
     Sleep,
     Socket,
@@ -46,6 +63,7 @@ impl Call {
     fn within(self, functions: &str) -> Self {
         let has = |part| functions.contains(part);
         match self {
+            _ if posix::is_inside() => self,
             Call::Socket if has("tokio::signal") || has("/src/signal/") => Call::Signal,
             Call::Thread if has("tokio::net") || has("/src/net/") || has("::dns::") => Call::Socket,
             other => other,
@@ -55,6 +73,22 @@ impl Call {
     /// Returns the reason why the call does not work, and an alternative.
     fn explanation(self) -> &'static str {
         match self {
+            Call::BlockingSocket => {
+                "a blocking socket in async code would stop all hosts. Use `tokio::net` or `spawn_blocking`"
+            }
+            Call::OtherDescriptor => {
+                "only the usual calls on TCP and UDP sockets are simulated, not Unix sockets, raw sockets or \
+                 pipes. Test this code as a real program (docs/real-programs)"
+            }
+            Call::Resolver => "only `getaddrinfo` can look up names",
+            Call::Runtime => {
+                "there is no second runtime and no `block_in_place`. Call the async function below `main`, or \
+                 test this code as a real program (docs/real-programs)"
+            }
+            Call::Thread if posix::is_inside() => {
+                "the seed cannot control a free thread. Use `spawn_blocking`, join the thread before the next \
+                 `await`, or test this code as a real program (docs/real-programs)"
+            }
             Call::Command => {
                 "there are no other programs. Make the function that starts them a parameter, and replace \
                  it in the test"
@@ -65,7 +99,7 @@ impl Call {
             Call::Sleep => "it would stop all programs. Use `tokio::time::sleep`",
             Call::Socket => {
                 "there are no sockets of the operating system and no name service. Use the client or the \
-                 `Env` that the test passes to the program; `anatomy::Connector` connects clients of hyper \
+                 `Env` that the test passes to the program; a `Connector` connects clients of hyper \
                  and tonic"
             }
             Call::Thread => {
@@ -80,6 +114,8 @@ impl Call {
 pub(crate) fn refuse_panic(message: &str) {
     if message.starts_with(NO_IO) {
         refuse(Call::Socket);
+    } else if posix::is_inside() && NEEDS_THREADS.iter().any(|it| message.starts_with(it)) {
+        refuse(Call::Runtime);
     }
 }
 
@@ -100,21 +136,69 @@ fn check_refusal(process: ProcessId) -> bool {
         == Some(true)
 }
 
-/// Lets the current process end when its task returns. Returns false outside of a process.
-fn refuse(call: Call) -> bool {
-    let is_process = current::process().is_some();
-    if is_process {
-        explain(call, &Backtrace::force_capture());
+/// Returns whether the caller is a task or a job of a process.
+pub(crate) fn is_process() -> bool {
+    posix::role() == Role::Job || current::process().is_some()
+}
+
+/// Lets the current process end when its task returns. Returns false if the call is allowed, as it is
+/// outside of a process.
+pub(crate) fn refuse(call: Call) -> bool {
+    if is_process() {
+        deny(call);
     }
-    is_process
+    is_process() || posix::role() == Role::Joined
+}
+
+/// Like [`refuse`], for a call that the director cannot make either. Returns the call's error.
+pub(crate) fn deny(call: Call) -> Errno {
+    let backtrace = Backtrace::force_capture();
+    on_run_thread(|| explain(call, &backtrace));
+    libc::EPERM
+}
+
+/// Records a new thread, which the process has to join before it yields.
+pub(crate) fn observe_thread(thread: libc::pthread_t) {
+    let backtrace = Backtrace::force_capture();
+    on_run_thread(|| {
+        NEEDS_CHECK.set(true);
+        THREADS.with_borrow_mut(|threads| threads.push((thread, backtrace)));
+    });
+}
+
+pub(crate) fn observe_join(thread: libc::pthread_t) {
+    if is_process() {
+        on_run_thread(|| THREADS.with_borrow_mut(|all| all.retain(|(other, _)| *other != thread)));
+    }
+}
+
+/// `exit` cannot end only the simulated process: it must not return or unwind, and std lets only one thread of
+/// a real process call it. So the test ends, but with a reason.
+pub(crate) fn explain_exit(status: i32) {
+    let (_, caller) = find_caller(&Backtrace::force_capture().to_string());
+    let text = match on_run_thread(current::machine_name).filter(|_| crate::fork::is_run_process())
+    {
+        Some(machine) => format!("{machine} called `process::exit({status})` at {caller}\n"),
+        None => format!(
+            "\nerror: the program under test calls `process::exit({status})` at {caller}, \
+             which would end every test in this process. Return an error from the function \
+             instead, or test the executable with `anatomy test`, which restarts it as a pod\n"
+        ),
+    };
+    // The test harness captures `eprint!`, and would not live to show it.
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
 }
 
 fn explain(call: Call, backtrace: &Backtrace) {
-    let Some(process) = current::process() else { return };
-    NEEDS_CHECK.set(true);
-    let (functions, caller) = find_caller(&backtrace.to_string());
+    let (functions, caller) = posix::unsimulated(|| find_caller(&backtrace.to_string()));
     let explanation = call.within(&functions).explanation();
     let text = format!("{caller} does not work in the simulator: {explanation}");
+    let director = posix::with_system(|system| system.director());
+    let Some(process) = current::process().filter(|process| Some(*process) != director) else {
+        posix::with_system(|system| system.refuse(text));
+        return;
+    };
+    NEEDS_CHECK.set(true);
     with_state(|state| {
         if let Some(process) = state.process_mut(process) {
             process.refused_call.get_or_insert(text);
@@ -140,6 +224,7 @@ fn find_caller(backtrace: &str) -> (String, String) {
     };
     let mut functions = String::new();
     let mut last = "a library";
+    let mut first_without_source = None;
     // The first frames are those of this module.
     for frame in frames.skip_while(|frame| !is_own(frame)).skip_while(is_own) {
         let is_end = is_own(&frame);
@@ -157,9 +242,15 @@ fn find_caller(backtrace: &str) -> (String, String) {
         // Closures and generic functions can have a name without a path.
         if function.contains("::") && !function.starts_with('{') {
             last = function;
+            let library =
+                function.trim_start_matches(['<', '&']).split("::").next().unwrap_or_default();
+            // This leaves out `F as core` in `<F as core::future::IntoFuture>`.
+            if place.is_empty() && !library.contains(' ') && !PLUMBING.contains(&library) {
+                first_without_source.get_or_insert(function.trim_end_matches("::{{closure}}"));
+            }
         }
     }
-    (functions, format!("`{last}`"))
+    (functions, format!("`{}`", first_without_source.unwrap_or(last)))
 }
 
 /// Returns a line of source code with its place, for example `/folder/src/lib.rs:12:5`.
@@ -171,128 +262,4 @@ fn describe_line(place: &str, folder: &Path) -> String {
     let code = text.lines().nth(index).unwrap_or_default().trim();
     let file = Path::new(file);
     format!("`{code}` ({}:{line})", file.strip_prefix(folder).unwrap_or(file).display())
-}
-
-#[cfg(target_os = "linux")]
-mod interposed {
-    //! The C functions behind the calls, as in [`crate::entropy`].
-
-    use std::backtrace::Backtrace;
-    use std::ffi::{c_int, c_void};
-
-    use super::{Call, NEEDS_CHECK, THREADS, refuse};
-    use crate::current;
-    use crate::entropy::interposed::real;
-
-    macro_rules! refused {
-        ($($call:ident $symbol:literal $name:ident($($argument:ident: $type:ty),*) $result:expr;)*) => {$(
-            #[unsafe(no_mangle)]
-            unsafe extern "C" fn $name($($argument: $type),*) -> c_int {
-                if refuse(Call::$call) {
-                    // SAFETY: the address is valid for this thread.
-                    unsafe { *libc::__errno_location() = libc::EPERM };
-                    return $result;
-                }
-                real!($symbol, fn($($type),*) -> c_int $(, $argument)*)
-            }
-        )*};
-    }
-
-    type Pointer = *const c_void;
-
-    // The name, the arguments and the result of a refused call.
-    refused! {
-        Command c"fork" fork() -1;
-        Command c"posix_spawnp" posix_spawnp(
-            id: Pointer, file: Pointer, actions: Pointer, attributes: Pointer, argv: Pointer, env: Pointer
-        ) libc::EPERM;
-        Sleep c"clock_nanosleep" clock_nanosleep(
-            clock: c_int, flags: c_int, time: Pointer, rest: Pointer
-        ) 0;
-        Sleep c"nanosleep" nanosleep(time: Pointer, rest: Pointer) 0;
-        Socket c"getaddrinfo" getaddrinfo(
-            node: Pointer, service: Pointer, hints: Pointer, result: Pointer
-        ) libc::EAI_FAIL;
-        Socket c"socket" socket(domain: c_int, kind: c_int, protocol: c_int) -1;
-    }
-
-    /// A handler of a simulated program would take Ctrl-C from the real process, so it is not installed.
-    #[unsafe(no_mangle)]
-    unsafe extern "C" fn sigaction(
-        signal: c_int,
-        new: Pointer,
-        old: *mut libc::sigaction,
-    ) -> c_int {
-        // A thread that a program may start installs these two.
-        if current::process().is_none() || [libc::SIGSEGV, libc::SIGBUS].contains(&signal) {
-            return real!(
-                c"sigaction",
-                fn(c_int, Pointer, *mut libc::sigaction) -> c_int,
-                signal,
-                new,
-                old
-            );
-        }
-        if !old.is_null() {
-            // SAFETY: the caller passes a valid pointer, and all zeros are the default action.
-            unsafe { old.write_bytes(0, 1) };
-        }
-        0
-    }
-
-    /// This call cannot end only the simulated process: it must not return or unwind, and std lets only one thread of
-    /// a real process make it. So the test ends, but with a reason.
-    #[unsafe(no_mangle)]
-    unsafe extern "C" fn exit(status: c_int) -> ! {
-        if current::process().is_some() {
-            let (_, caller) = super::find_caller(&Backtrace::force_capture().to_string());
-            let text = format!(
-                "\nerror: the program under test calls `process::exit({status})` at {caller}, \
-                 which would end every test in this process. Return an error from the function \
-                 instead, or test the executable with `anatomy test`, which restarts it as a pod\n"
-            );
-            // The test harness captures `eprint!`, and would not live to show it.
-            let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
-            // SAFETY: it only ends the process. `exit` would first drop the state of this run, in the middle of a poll.
-            unsafe { libc::_exit(FAILED_TEST) };
-        }
-        real!(c"exit", fn(c_int) -> !, status)
-    }
-
-    /// The exit status of a failed `cargo test`.
-    const FAILED_TEST: c_int = 101;
-
-    #[unsafe(no_mangle)]
-    unsafe extern "C" fn pthread_create(
-        thread: *mut libc::pthread_t,
-        attributes: Pointer,
-        start: Pointer,
-        argument: Pointer,
-    ) -> c_int {
-        type Thread = *mut libc::pthread_t;
-        let result = real!(
-            c"pthread_create",
-            fn(Thread, Pointer, Pointer, Pointer) -> c_int,
-            thread,
-            attributes,
-            start,
-            argument
-        );
-        if result == 0 && current::process().is_some() {
-            // SAFETY: the call has written the identifier.
-            let thread = unsafe { *thread };
-            let backtrace = Backtrace::force_capture();
-            NEEDS_CHECK.set(true);
-            THREADS.with_borrow_mut(|threads| threads.push((thread, backtrace)));
-        }
-        result
-    }
-
-    #[unsafe(no_mangle)]
-    unsafe extern "C" fn pthread_join(thread: libc::pthread_t, result: Pointer) -> c_int {
-        if current::process().is_some() {
-            THREADS.with_borrow_mut(|threads| threads.retain(|(other, _)| *other != thread));
-        }
-        real!(c"pthread_join", fn(libc::pthread_t, Pointer) -> c_int, thread, result)
-    }
 }

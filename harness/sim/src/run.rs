@@ -18,7 +18,10 @@ use crate::network_driver::Driver;
 use crate::record::{Digest, Event, StateChange, Step};
 use crate::state::State;
 use crate::world::World;
-use crate::{entropy, foreign_task, instant, library_seeds, logs, net, own_task, panics, state};
+use crate::{
+    entropy, foreign_task, instant, io_events, library_seeds, logs, net, own_task, panics, posix,
+    state, tokio_check, watchdog,
+};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
@@ -93,6 +96,7 @@ where
     F: Future<Output = T>,
     R: Send,
 {
+    tokio_check::run_once();
     panics::install_hook();
     library_seeds::replace_process_seeds();
     run_on_new_thread(config, director, then)
@@ -103,13 +107,20 @@ pub(crate) fn run_on_new_thread<T, F: Future<Output = T>, R: Send>(
     director: impl FnOnce(World) -> F + Send,
     then: impl FnOnce(Report<T>) -> R + Send,
 ) -> R {
+    let (watchdog, watched) = config.on_stall.clone().map(watchdog::pair).unzip();
     let run = move || {
+        watchdog::install(watched);
         let mut result = None;
         let ended =
             run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
         then(report(ended, result.expect("the director has returned")))
     };
-    match std::thread::scope(|scope| scope.spawn(run).join()) {
+    let joined = std::thread::scope(|scope| {
+        let thread = scope.spawn(run);
+        watchdog.into_iter().for_each(watchdog::Watchdog::watch);
+        thread.join()
+    });
+    match joined {
         Ok(result) => result,
         Err(panic) => resume_unwind(panic),
     }
@@ -142,12 +153,12 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         // `enable_io` exists only if a crate of the program has turned on a feature of tokio that needs it.
         builder.enable_all();
     }
-    let runtime = builder
+    builder
         .enable_time()
         .start_paused(true)
-        .rng_seed(tokio::runtime::RngSeed::from_bytes(&config.seed.to_le_bytes()))
-        .build()
-        .expect("the operating system has room for a runtime");
+        .rng_seed(tokio::runtime::RngSeed::from_bytes(&config.seed.to_le_bytes()));
+    let runtime = if config.simulates_libc { posix::start(&mut builder) } else { builder.build() };
+    let runtime = runtime.expect("the operating system has room for a runtime");
     let body = async {
         net::install(state::build(&config));
         let driver = own_task::spawn(Driver::new());
@@ -170,6 +181,7 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
         let ended = state::tear_down();
         net::stop();
         instant::drop_calls();
+        io_events::drop_listener();
         logs::drop_listeners();
         panics::drop_listeners();
         own_task::drop_queue();
@@ -177,6 +189,8 @@ fn run_here(config: Config, director: Pin<Box<dyn Future<Output = ()> + '_>>) ->
     };
     // A refused thread can run forever.
     runtime.shutdown_background();
+    posix::stop();
+    watchdog::install(None);
     net::forget_net();
     entropy::disarm();
     match result {

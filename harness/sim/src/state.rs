@@ -21,6 +21,7 @@ use crate::ends::Ends;
 use crate::entropy;
 use crate::fabric::Fabric;
 use crate::fault::{ActiveFault, Fault, FaultId};
+use crate::hairpin;
 use crate::machine::{Machine, MachineSpec};
 use crate::process_state::{ProcessId, ProcessState, Series};
 use crate::record::{ComponentState, Digest, Record, StateChange};
@@ -41,6 +42,11 @@ thread_local! {
 /// Calls `f` with the state of this thread's run. Returns `None` outside of a run.
 pub(crate) fn with_state<R>(f: impl FnOnce(&mut State) -> R) -> Option<R> {
     STATE.try_with(|state| state.borrow_mut().as_mut().map(f)).ok().flatten()
+}
+
+/// Like [`with_state`], but returns `None` while the state is borrowed, as it can be in a panic.
+pub(crate) fn peek_state<R>(f: impl FnOnce(&State) -> R) -> Option<R> {
+    STATE.try_with(|state| state.try_borrow().ok()?.as_ref().map(f)).ok().flatten()
 }
 
 pub(crate) struct State {
@@ -122,12 +128,14 @@ impl State {
     /// Returns whether this address of a machine answers packets.
     pub fn is_up(&self, machine: usize, ip: IpAddr) -> bool {
         let machine = &self.machines[machine];
+        let ip = hairpin::resolve(ip);
         machine.powered && (machine.ip == ip || self.holders.contains_key(&ip))
     }
 
     /// Returns whether both sides of a connection are on one machine. The driver sees none of its packets.
     pub fn is_local(&self, ends: Ends) -> bool {
-        self.by_ip.get(&ends.host) == self.by_ip.get(&ends.reversed().host)
+        !hairpin::is_alias(ends.peer.ip())
+            && self.by_ip.get(&ends.host) == self.by_ip.get(&ends.reversed().host)
     }
 
     /// Borrows the fabric and the part of the state that it reads.
@@ -233,7 +241,7 @@ pub(crate) fn build(config: &Config) -> Net {
             links: Links::default(),
             faults: BTreeMap::new(),
             path_faults: Vec::new(),
-            scopes: Scopes::default(),
+            scopes: Scopes { separates_pods: config.separates_pods, ..Scopes::default() },
             record: Record {
                 digest_trace: config.digest_trace.then(Vec::new),
                 other: config.compare_with.clone(),

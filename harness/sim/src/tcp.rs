@@ -17,6 +17,7 @@ pub(crate) mod removal;
 pub(crate) mod segment;
 pub(crate) mod slot;
 pub(crate) mod socket;
+pub(crate) mod stream;
 pub(crate) mod table;
 pub(crate) mod timers;
 mod transfer;

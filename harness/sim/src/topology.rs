@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 
 use crate::fault::{Fault, FaultId, Side};
 use crate::flow::FlowKey;
+use crate::hairpin;
 use crate::link::Link;
 use crate::machine::Machine;
 use crate::process_state::{ProcessId, ProcessState};
@@ -57,7 +58,7 @@ pub(crate) struct NetworkView<'a> {
 
 impl Topology for NetworkView<'_> {
     fn machine(&self, ip: IpAddr) -> Option<usize> {
-        self.by_ip.get(&ip).copied()
+        self.by_ip.get(&hairpin::resolve(ip)).copied()
     }
 
     // Each packet needs two paths. Inlining avoids copies of the large result.
@@ -73,7 +74,7 @@ impl Topology for NetworkView<'_> {
     #[inline(always)]
     fn path_from_link(&self, source: usize, destination: Option<usize>, key: FlowKey) -> Path {
         let Some(destination) = destination else { return Path::Blocked(None) };
-        let (to, dst) = (&self.machines[destination], key.dst().ip());
+        let (to, dst) = (&self.machines[destination], hairpin::resolve(key.dst().ip()));
         if !to.powered || (to.ip != dst && !self.holders.contains_key(&dst)) {
             return Path::Blocked(None);
         }
@@ -96,10 +97,9 @@ impl NetworkView<'_> {
             let matches_path =
                 |a: &Side, b: &Side| a.has(&from.name, &from.zone) && b.has(&to.name, &to.zone);
             let covers = |ends| {
-                self.scopes
-                    .faults
-                    .get(id)
-                    .is_none_or(|scope| self.scopes.covers(scope, ends, self.processes))
+                self.scopes.faults.get(id).is_none_or(|scope| {
+                    self.scopes.covers(scope, ends, self.processes, self.holders)
+                })
             };
             let goes = |a, b| matches_path(a, b) && covers([key.src(), key.dst()]);
             let returns = |a, b| matches_path(b, a) && covers([key.dst(), key.src()]);

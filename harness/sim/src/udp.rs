@@ -26,7 +26,7 @@ use crate::state::{MTU, State, with_state};
 use crate::topology::{Path, Topology};
 
 /// A port with this many unread arrivals drops further ones.
-const QUEUE_MAX: usize = 1024;
+pub(crate) const QUEUE_MAX: usize = 1024;
 /// A hold keeps this many datagrams, and loses further ones.
 const HELD_MAX: usize = 16 * 1024;
 /// The bytes of the headers of IP and UDP.
@@ -115,11 +115,14 @@ impl State {
         let Some(&source) = self.by_ip.get(&datagram.from.ip()) else { return };
         let (now, key) = (Instant::now(), FlowKey::new(datagram.from, datagram.to));
         let mut digest = PacketDigest::of_datagram(key, datagram.bytes.as_deref());
+        let is_between_pods = self.scopes.separates_pods && datagram.from.ip() != datagram.to.ip();
         let (_, topology) = self.fabric_and_topology();
         let destination = topology.machine(datagram.to.ip());
         let (arrival, faults) =
             match (topology.path_from_link(source, destination, key), destination) {
-                (_, Some(same)) if same == source => (Some((now, datagram)), Vec::new()),
+                (_, Some(same)) if same == source && !is_between_pods => {
+                    (Some((now, datagram)), Vec::new())
+                }
                 (Path::Open(link, faults), Some(destination)) => {
                     let at =
                         self.arrival(&datagram, (source, destination), &link, faults.is_empty());

@@ -27,7 +27,7 @@ use crate::scope::Scope;
 use crate::state::{State, disk_key, empty_disk, with_state};
 use crate::tcp::leftover::{self, LeftoverSocket};
 use crate::tcp::probe::purge_connections;
-use crate::{instant, luck, own_task, refused_call};
+use crate::{instant, luck, own_task, refused_call, watchdog};
 
 type Program = Box<dyn FnOnce(Env) -> BoxFuture<'static, Result<(), String>> + Send>;
 
@@ -183,6 +183,12 @@ impl World {
         self.start_boxed(machine, name, ip, Series::Aside, Box::new(|env| Box::pin(program(env))))
     }
 
+    /// Starts a container at the address that another process holds for its pod.
+    #[doc(hidden)]
+    pub fn start_in_pod(&self, machine: &str, name: &str, ip: IpAddr, program: Program) -> Process {
+        self.start_boxed(machine, name, ip, Series::InPod, program)
+    }
+
     fn start_boxed(
         &self,
         machine: &str,
@@ -213,7 +219,8 @@ impl World {
                 incarnation: nth,
                 ip,
             };
-            let (is_powered, has_own_ip) = (machine.powered, machine.ip != ip);
+            let (is_powered, has_own_ip) =
+                (machine.powered, machine.ip != ip && series != Series::InPod);
             state.processes.push(ProcessState {
                 machine: index,
                 name: name.to_owned(),
@@ -228,11 +235,15 @@ impl World {
                 source: Source { random: rng::derive(key, "entropy"), skew: machine.skew },
                 refused_call: None,
                 task_order: None,
+                read_sizes: None,
+                budgets: None,
+                termination: None,
                 exit,
             });
             (id, SimHost { process: id, machine: index, identity, key }, is_powered, has_own_ip)
         });
         let process = Process { id, exit: watcher };
+        watchdog::add_process(&host.identity);
         if !is_powered {
             end_process(id, Exit::PowerLost);
             return process;

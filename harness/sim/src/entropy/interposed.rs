@@ -5,11 +5,12 @@ use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 
 use super::{MONOTONIC, SOURCE, WALL, WALL_READS, fill};
+use crate::{current, posix};
 
 /// Returns the address of the C library's function with this name, and stores it in `cache`.
 ///
 /// Several threads can look up the same function. A `OnceLock` would wait with `syscall`, which needs this lookup.
-pub(crate) fn next_symbol(name: &CStr, cache: &AtomicPtr<c_void>) -> *mut c_void {
+fn next_symbol(name: &CStr, cache: &AtomicPtr<c_void>) -> *mut c_void {
     let mut address = cache.load(Ordering::Acquire);
     if address.is_null() {
         // SAFETY: a valid C string; RTLD_NEXT searches the libraries after this program.
@@ -25,20 +26,20 @@ macro_rules! real {
     ($name:literal, fn($($type:ty),*) -> $result:ty $(, $argument:ident)*) => {{
         use std::sync::atomic::AtomicPtr;
         static CACHE: AtomicPtr<std::ffi::c_void> = AtomicPtr::new(std::ptr::null_mut());
-        let address = $crate::entropy::interposed::next_symbol($name, &CACHE);
+        let address = next_symbol($name, &CACHE);
         // SAFETY: the symbol has this type.
         let real: unsafe extern "C" fn($($type),*) -> $result = unsafe { std::mem::transmute(address) };
         // SAFETY: the caller's arguments, unchanged.
         unsafe { real($($argument),*) }
     }};
 }
-pub(crate) use real;
 
 /// Writes the name of the simulated machine, so that replicas of a program on different machines
 /// have different identities.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn gethostname(name: *mut c_char, len: usize) -> c_int {
-    let Some(machine) = crate::current::machine_name() else {
+    let pod = posix::with_system(|system| system.hostname()).flatten();
+    let Some(machine) = pod.or_else(|| posix::on_run_thread(current::machine_name)) else {
         return real!(c"gethostname", fn(*mut c_char, usize) -> c_int, name, len);
     };
     let copied = machine.len().min(len.saturating_sub(1));
@@ -73,6 +74,10 @@ unsafe extern "C" fn syscall(
     e: usize,
     f: usize,
 ) -> c_long {
+    // SAFETY: the caller's arguments, unchanged.
+    if let Some(result) = unsafe { posix::ffi::raw_syscall(number, [a, b, c, d, e, f]) } {
+        return result;
+    }
     let before = SOURCE.get();
     // SAFETY: for SYS_getrandom, `a` and `b` are the buffer and its length.
     if number == libc::SYS_getrandom && unsafe { fill(a as *mut u8, b) } {

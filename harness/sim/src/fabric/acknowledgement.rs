@@ -10,6 +10,7 @@ use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
 use super::Fabric;
 use crate::flow::{FlowKey, is_bare_acknowledgement, key_of};
+use crate::hairpin;
 use crate::topology::{Path, Topology};
 
 /// The free part of a window, in bytes, below which acknowledgements travel as packets. Above it, at most
@@ -84,7 +85,9 @@ impl Fabric {
             window: distance(ack, edge) as u16,
             payload: bytes::Bytes::new(),
         });
-        Response::Immediate(Packet { src: packet.dst, dst: packet.src, ttl: packet.ttl, payload })
+        let src = hairpin::resolve(packet.dst);
+        let dst = hairpin::source(packet.src, packet.dst);
+        Response::Immediate(Packet { src, dst, ttl: packet.ttl, payload })
     }
 
     /// Returns whether a packet is a bare acknowledgement that its receiver already has.

@@ -47,10 +47,15 @@ impl AcceptQueue {
 
     /// Moves all connections from the kernel into `taken`.
     pub fn take_all(&mut self) {
-        while let Poll::Ready(Ok(next)) = self.poll_kernel(&mut Context::from_waker(Waker::noop()))
-        {
+        self.has_pending(Waker::noop());
+    }
+
+    /// Returns whether a connection is waiting to be accepted. The next one wakes `waker`.
+    pub fn has_pending(&mut self, waker: &Waker) -> bool {
+        while let Poll::Ready(Ok(next)) = self.poll_kernel(&mut Context::from_waker(waker)) {
             self.taken.push_back(next);
         }
+        !self.taken.is_empty()
     }
 
     /// Returns the number of connections.

@@ -21,6 +21,7 @@ use super::table::Side;
 use crate::ends::{Ends, connections_of};
 use crate::fabric::Timer;
 use crate::net::wake_driver;
+use crate::network_driver::collect_now;
 use crate::retransmission::SYN_ACK_GIVE_UP;
 use crate::state::{State, with_state};
 
@@ -119,12 +120,24 @@ pub(super) async fn release_port(machine: IpAddr, address: SocketAddr) {
     // Let the driver collect the FIN of a process that was killed at this instant. This can already
     // end the last connection.
     await_driver().await;
-    let mut orphans = with_state(|state| unheld(state, machine)).unwrap_or_default();
-    orphans.retain(|(ends, entry)| ends.local == address && entry.state != Some(SynReceived));
-    if !orphans.is_empty() {
-        orphans.into_iter().for_each(|(ends, _)| remove_orphan(ends));
+    if remove_orphans(machine, address) {
         await_driver().await;
     }
+}
+
+/// Like [`release_port`], without waiting.
+pub(super) fn release_port_now(machine: IpAddr, address: SocketAddr) {
+    collect_now();
+    remove_orphans(machine, address);
+    collect_now();
+}
+
+/// Returns whether there were any.
+fn remove_orphans(machine: IpAddr, address: SocketAddr) -> bool {
+    let mut orphans = with_state(|state| unheld(state, machine)).unwrap_or_default();
+    orphans.retain(|(ends, entry)| ends.local == address && entry.state != Some(SynReceived));
+    orphans.iter().for_each(|(ends, _)| remove_orphan(*ends));
+    !orphans.is_empty()
 }
 
 fn remove_orphan(ends: Ends) {

@@ -1,4 +1,4 @@
-//! Implements [`Stream`] and [`Listener`].
+//! Listens and connects.
 //!
 //! When a process ends, its sockets are taken out of their slots in the order of their creation, and handles that
 //! still exist return errors.
@@ -7,25 +7,24 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::task::{Context, Poll, Wake, Waker, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use async_trait::async_trait;
-use harness_env::net::TcpTimers;
 use harness_env::{Listener, Stream};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use turmoil_net::HostId;
 use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
-use super::close::{close, close_with_reset};
-use super::expiry::release_port;
+use super::close::close;
+use super::expiry::{release_port, release_port_now};
 use super::slot::{AcceptQueue, Attempt, Slot, Socket};
+use super::stream::SimStream;
 use super::timers::start_periodic_probes;
 use crate::ends::{Ends, connections_of, host_of};
 use crate::foreign_task::poll_paused;
+use crate::hairpin;
 use crate::net::{OnHost, remove_closed_sockets, wake_driver};
 use crate::process_state::ProcessId;
 use crate::retransmission::{SYN_GIVE_UP, retransmission_after};
@@ -36,14 +35,14 @@ use crate::state::with_state;
 const BACKLOG: usize = 1024;
 
 /// A socket that is registered with its process.
-struct Handle {
-    process: ProcessId,
+pub(super) struct Handle {
+    pub process: ProcessId,
     id: u64,
-    slot: Arc<Slot>,
+    pub slot: Arc<Slot>,
 }
 
 impl Handle {
-    fn new(process: ProcessId, slot: Arc<Slot>) -> io::Result<Self> {
+    pub fn new(process: ProcessId, slot: Arc<Slot>) -> io::Result<Self> {
         let id = with_state(|state| {
             state.process_mut(process).filter(|p| p.is_alive()).map(|p| p.register_socket(&slot))
         });
@@ -69,13 +68,13 @@ impl Drop for Handle {
 }
 
 /// Returns the error of all calls on sockets of a dead process.
-fn dead_process() -> io::Error {
+pub(super) fn dead_process() -> io::Error {
     io::Error::new(ErrorKind::ConnectionAborted, "the process has ended")
 }
 
 /// Returns the result of a call on a slot, which is `None` if the slot is empty.
 #[inline(always)]
-fn or_dead<T>(polled: Option<Poll<io::Result<T>>>) -> Poll<io::Result<T>> {
+pub(super) fn or_dead<T>(polled: Option<Poll<io::Result<T>>>) -> Poll<io::Result<T>> {
     polled.unwrap_or_else(|| Poll::Ready(Err(dead_process())))
 }
 
@@ -92,8 +91,6 @@ fn machine_of(process: ProcessId) -> io::Result<(HostId, IpAddr)> {
 pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
     let (kernel, machine) = machine_of(process)?;
     remove_closed_sockets();
-    let is_in_use =
-        |bound: &io::Result<_>| matches!(bound, Err(e) if e.kind() == ErrorKind::AddrInUse);
     let mut bound = bind(kernel, addr).await;
     if is_in_use(&bound) {
         release_port(machine, addr).await;
@@ -104,35 +101,82 @@ pub(crate) async fn listen(process: ProcessId, addr: SocketAddr) -> io::Result<B
         release_port(machine, addr).await;
         bound = bind(kernel, addr).await;
     }
-    let mut listener = bound?;
+    Ok(Box::new(register_listener(process, machine, bound?)?))
+}
+
+/// Like [`listen`], for the C function, which cannot wait.
+pub(crate) fn listen_now(process: ProcessId, addr: SocketAddr) -> io::Result<SimListener> {
+    let (kernel, machine) = machine_of(process)?;
+    let mut bound = bind_now(kernel, addr);
+    if is_in_use(&bound) {
+        release_port_now(machine, addr);
+        bound = bind_now(kernel, addr);
+    }
+    register_listener(process, machine, bound?)
+}
+
+/// Returns whether the machine of a process has a listener at an address.
+pub(crate) fn has_listener(process: ProcessId, addr: SocketAddr) -> bool {
+    machine_of(process)
+        .is_ok_and(|(_, ip)| AcceptQueue::at(host_of(ip, addr), addr, |_| ()).is_some())
+}
+
+fn is_in_use<T>(bound: &io::Result<T>) -> bool {
+    matches!(bound, Err(error) if error.kind() == ErrorKind::AddrInUse)
+}
+
+fn register_listener(
+    process: ProcessId,
+    machine: IpAddr,
+    mut listener: OnHost<TcpListener>,
+) -> io::Result<SimListener> {
     let address = listener.get().local_addr()?;
     let host = host_of(machine, address);
     let queue = AcceptQueue { host, address, listener, taken: VecDeque::new() };
     let slot = Slot::new(Socket::Listening(queue));
     with_state(|state| state.sockets.listeners.insert((host, address), Arc::downgrade(&slot)));
     own(process, address);
-    Ok(Box::new(SimListener { handle: Handle::new(process, slot)?, address }))
+    Ok(SimListener { handle: Handle::new(process, slot)?, address })
 }
 
 async fn bind(kernel: HostId, addr: SocketAddr) -> io::Result<OnHost<TcpListener>> {
-    let mut bind = pin!(TcpListener::bind(addr));
-    let bound = poll_fn(|cx| {
-        ready!(poll_paused(cx));
-        turmoil_net::set_current(kernel);
-        wake_driver();
-        bind.as_mut().poll(cx)
-    });
-    Ok(OnHost::new(kernel, bound.await?))
+    poll_fn(|cx| poll_paused(cx)).await;
+    bind_now(kernel, addr)
 }
 
-pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<Box<dyn Stream>> {
+fn bind_now(kernel: HostId, addr: SocketAddr) -> io::Result<OnHost<TcpListener>> {
+    turmoil_net::set_current(kernel);
+    wake_driver();
+    match pin!(TcpListener::bind(addr)).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(listener) => Ok(OnHost::new(kernel, listener?)),
+        Poll::Pending => unreachable!("binding never waits"),
+    }
+}
+
+/// Returns the address under which a process's kernel reaches `target`.
+fn dialled_address(process: ProcessId, target: SocketAddr) -> SocketAddr {
+    let is_neighbour = with_state(|state| {
+        let process = &state.processes[process];
+        state.scopes.separates_pods
+            && process.ip != target.ip()
+            && state.by_ip.get(&target.ip()) == Some(&process.machine)
+    });
+    if is_neighbour == Some(true) {
+        (hairpin::alias(target.ip()), target.port()).into()
+    } else {
+        target
+    }
+}
+
+pub(crate) async fn connect(process: ProcessId, target: SocketAddr) -> io::Result<SimStream> {
     let (kernel, machine) = machine_of(process)?;
+    let addr = dialled_address(process, target);
     let is_local = with_state(|state| state.is_local(Ends::new((machine, 0).into(), addr)));
     let is_local = is_local == Some(true);
     let start = Instant::now();
     let connected = timeout_at(start + SYN_GIVE_UP, async {
         let is_full = |queue: &mut AcceptQueue| queue.len() > BACKLOG;
-        while AcceptQueue::at(host_of(machine, addr), addr, is_full) == Some(true) {
+        while AcceptQueue::at(host_of(machine, target), target, is_full) == Some(true) {
             sleep_until(retransmission_after(start, Instant::now(), true)).await;
         }
         let attempt = Attempt::new(kernel, Box::pin(TcpStream::connect(addr)));
@@ -169,9 +213,9 @@ pub(crate) async fn connect(process: ProcessId, addr: SocketAddr) -> io::Result<
         }
     });
     own(process, ends.local);
-    let stream = SimStream::new(process, ends, slot)?;
+    let stream = SimStream::new(Handle::new(process, slot)?, ends, true);
     start_periodic_probes(process, ends);
-    Ok(Box::new(stream))
+    Ok(stream)
 }
 
 fn own(process: ProcessId, address: SocketAddr) {
@@ -188,114 +232,31 @@ fn poll_attempt(slot: &Slot, cx: &mut Context<'_>) -> Poll<io::Result<OnHost<Tcp
     Poll::Ready(stream)
 }
 
-struct SimListener {
+pub(crate) struct SimListener {
     handle: Handle,
     address: SocketAddr,
+}
+
+impl SimListener {
+    pub fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<SimStream>> {
+        ready!(poll_paused(cx));
+        let (ends, slot) = ready!(or_dead(self.handle.slot.with_queue(|it| it.poll_accept(cx))))?;
+        Poll::Ready(Ok(SimStream::new(Handle::new(self.handle.process, slot)?, ends, false)))
+    }
+
+    /// See [`AcceptQueue::has_pending`].
+    pub fn has_pending(&self, waker: &Waker) -> bool {
+        self.handle.slot.with_queue(|queue| queue.has_pending(waker)) == Some(true)
+    }
 }
 
 #[async_trait]
 impl Listener for SimListener {
     async fn accept(&self) -> io::Result<Box<dyn Stream>> {
-        let (ends, slot) = poll_fn(|cx| {
-            ready!(poll_paused(cx));
-            or_dead(self.handle.slot.with_queue(|queue| queue.poll_accept(cx)))
-        })
-        .await?;
-        Ok(Box::new(SimStream::new(self.handle.process, ends, slot)?))
+        Ok(Box::new(poll_fn(|cx| self.poll_accept(cx)).await?))
     }
 
     fn local_addr(&self) -> SocketAddr {
         self.address
-    }
-}
-
-struct SimStream {
-    handle: Handle,
-    ends: Ends,
-    /// The waker of the last task that has read, and the [`Reader`] that wraps it for the kernel.
-    reader: Option<(Waker, Waker)>,
-}
-
-/// The waker that the kernel gets for a task that reads a stream.
-struct Reader {
-    task: Waker,
-    slot: Arc<Slot>,
-}
-
-impl Wake for Reader {
-    fn wake(self: Arc<Self>) {
-        self.slot.is_read_pending.store(false, Relaxed);
-        self.task.wake_by_ref();
-    }
-}
-
-impl SimStream {
-    fn new(process: ProcessId, ends: Ends, slot: Arc<Slot>) -> io::Result<Self> {
-        Ok(SimStream { handle: Handle::new(process, slot)?, ends, reader: None })
-    }
-}
-
-impl Stream for SimStream {
-    fn local_addr(&self) -> SocketAddr {
-        self.ends.local
-    }
-
-    fn peer_addr(&self) -> SocketAddr {
-        self.ends.peer
-    }
-
-    fn set_timers(&mut self, timers: TcpTimers) {
-        self.handle.slot.with_connection(|connection| connection.set_timers(timers));
-    }
-
-    fn close_with_reset(self: Box<Self>) {
-        close_with_reset(&self.handle.slot);
-    }
-}
-
-impl AsyncRead for SimStream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        ready!(poll_paused(cx));
-        let SimStream { handle: Handle { slot, .. }, reader, .. } = self.get_mut();
-        let task = cx.waker();
-        if !reader.as_ref().is_some_and(|(last, _)| last.will_wake(task)) {
-            *reader = None;
-        } else if slot.is_read_pending.load(Relaxed) {
-            return Poll::Pending;
-        }
-        let read = or_dead(slot.with_connection(|connection| {
-            let (_, reader) = reader.get_or_insert_with(|| {
-                connection.reader = Some(task.clone());
-                (task.clone(), Arc::new(Reader { task: task.clone(), slot: slot.clone() }).into())
-            });
-            connection.poll_read(&mut Context::from_waker(reader), buf)
-        }));
-        slot.is_read_pending.store(read.is_pending(), Relaxed);
-        read
-    }
-}
-
-impl AsyncWrite for SimStream {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        ready!(poll_paused(cx));
-        or_dead(self.handle.slot.with_connection(|connection| connection.poll_write(cx, buf)))
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(poll_paused(cx));
-        let done = self.handle.slot.with_connection(|connection| connection.shutdown(cx));
-        Poll::Ready(done.ok_or_else(dead_process))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -15,7 +15,68 @@ use super::table::Close;
 use crate::net::{collections, wake_driver};
 use crate::state::with_state;
 
+/// The receiving side's state.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Input {
+    pub has_data: bool,
+    pub has_fin: bool,
+    /// Whether the connection was reset or has timed out.
+    pub has_ended: bool,
+    pub has_error: bool,
+}
+
 impl Connection {
+    /// Takes what has arrived from the kernel. Unless `unread` is full, the next arrival wakes `waker`.
+    pub fn input(&mut self, waker: &Waker) -> Input {
+        self.reader.get_or_insert_with(|| waker.clone()).clone_from(waker);
+        let mut has_fin = false;
+        while !has_fin && self.unread.len() < READ_CHUNK && self.stream.is_some() {
+            // With an empty buffer, a read leaves all new data in `unread`.
+            let earlier = std::mem::take(&mut self.unread);
+            let read = self.poll_read(&mut Context::from_waker(waker), &mut ReadBuf::new(&mut []));
+            has_fin = read.is_ready() && self.unread.is_empty();
+            if self.unread.is_empty() {
+                self.unread = earlier;
+            } else if !earlier.is_empty() {
+                self.unread = [&earlier[..], &self.unread[..]].concat().into();
+            }
+            match read {
+                Poll::Ready(result) => self.ending.error = result.err().map(|it| it.kind()),
+                Poll::Pending => break,
+            }
+        }
+        Input {
+            has_data: !self.unread.is_empty(),
+            has_fin,
+            has_ended: self.stream.is_none(),
+            has_error: self.ending.error.is_some(),
+        }
+    }
+
+    /// Reads or peeks. `limit` gets the number of bytes that it could return, and may lower it.
+    pub fn poll_receive(
+        &mut self,
+        waker: &Waker,
+        buf: &mut ReadBuf<'_>,
+        is_peek: bool,
+        limit: impl FnOnce(usize) -> usize,
+    ) -> Poll<io::Result<()>> {
+        if !self.input(waker).has_data {
+            return self.poll_read(&mut Context::from_waker(waker), buf);
+        }
+        let possible = self.unread.len().min(buf.remaining());
+        let count = limit(possible);
+        // After a short read, tokio waits for an event. In these cases no arrival would bring one.
+        if count < possible || self.unread.len() >= READ_CHUNK {
+            waker.wake_by_ref();
+        }
+        buf.put_slice(&self.unread[..count]);
+        if !is_peek {
+            self.unread.advance(count);
+        }
+        Poll::Ready(Ok(()))
+    }
+
     pub fn poll_read(
         &mut self,
         cx: &mut Context<'_>,

@@ -17,5 +17,4 @@ mod rebind;
 mod record;
 mod refused_call;
 mod support;
-mod tokio_behaviour;
 mod udp;

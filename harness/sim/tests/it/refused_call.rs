@@ -42,7 +42,7 @@ fn sockets_of_the_operating_system_are_refused() {
     let connect = explanation(|| async {
         let _ = tokio::net::TcpStream::connect(somewhere()).await;
     });
-    assert_explained(&connect, "TcpStream::connect(", "`anatomy::Connector`");
+    assert_explained(&connect, "TcpStream::connect(", "a `Connector`");
     let by_name = explanation(|| async {
         let _ = tokio::net::TcpStream::connect("etcd:2379").await;
     });

@@ -1,14 +1,14 @@
-//! Behaviour of tokio that the simulator relies on and that tokio does not promise.
+//! Checks the behaviour of tokio that the simulator relies on and that tokio does not promise.
 //!
-//! A release of tokio may be admitted only if these tests pass with it. Each names the module that needs it.
+//! The manifest sets no upper bound on tokio, so each process runs these checks before its first run.
 
-#![expect(clippy::disallowed_methods, reason = "these tests call tokio as the simulator does")]
+#![expect(clippy::disallowed_methods, reason = "the checks call tokio as the simulator does")]
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -20,6 +20,30 @@ use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+const CHECKS: &[fn()] = &[
+    count_of_parks_has_changed_whenever_the_clock_has_advanced,
+    wake_in_the_hook_before_a_park_keeps_the_clock_from_advancing,
+    task_of_a_local_set_does_not_call_the_hook_for_new_tasks,
+    unwinding_before_a_poll_discards_only_that_task,
+    task_without_budget_gets_nothing_from_timers_and_channels,
+    first_poll_of_advance_moves_the_clock,
+    seed_of_the_runtime_decides_the_order_of_select_and_of_watch,
+];
+
+/// # Panics
+/// If this release of tokio would give wrong results.
+pub(crate) fn run_once() {
+    // The caller's thread may already be inside a runtime.
+    static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
+        std::thread::spawn(|| CHECKS.iter().for_each(|check| check())).join().is_ok()
+    });
+    assert!(
+        *HAS_PASSED,
+        "this release of tokio does not behave as the simulator needs. Update anatomy, or select a \
+         tested release with `cargo update tokio --precise 1.55.1`"
+    );
+}
+
 fn paused(builder: &mut Builder) -> Runtime {
     builder.enable_time().start_paused(true).build().expect("a runtime")
 }
@@ -29,7 +53,6 @@ fn poll_once<F: Future>(future: F) -> Poll<F::Output> {
 }
 
 /// `state.rs` sets the clocks of libraries only after a park.
-#[test]
 fn count_of_parks_has_changed_whenever_the_clock_has_advanced() {
     let runtime = paused(&mut Builder::new_current_thread());
     runtime.block_on(async {
@@ -42,7 +65,6 @@ fn count_of_parks_has_changed_whenever_the_clock_has_advanced() {
 }
 
 /// `own_task.rs` polls its tasks in this hook, and they wake the director.
-#[test]
 fn wake_in_the_hook_before_a_park_keeps_the_clock_from_advancing() {
     let (sender, receiver) = oneshot::channel();
     let sender = Lock::new(Some(sender));
@@ -55,7 +77,6 @@ fn wake_in_the_hook_before_a_park_keeps_the_clock_from_advancing() {
 }
 
 /// `own_task.rs` starts its tasks so in a run that refuses `tokio::spawn` with this hook.
-#[test]
 fn task_of_a_local_set_does_not_call_the_hook_for_new_tasks() {
     let runtime = paused(Builder::new_current_thread().on_task_spawn(|_| panic!("it is called")));
     let tasks = LocalSet::new();
@@ -64,7 +85,6 @@ fn task_of_a_local_set_does_not_call_the_hook_for_new_tasks() {
 }
 
 /// `foreign_task.rs` discards the tasks of a dead process so.
-#[test]
 fn unwinding_before_a_poll_discards_only_that_task() {
     let is_next_discarded = Arc::new(AtomicBool::new(false));
     let discards = is_next_discarded.clone();
@@ -99,7 +119,6 @@ fn unwinding_before_a_poll_discards_only_that_task() {
 }
 
 /// `foreign_task.rs` holds the tasks of a paused process so.
-#[test]
 fn task_without_budget_gets_nothing_from_timers_and_channels() {
     paused(&mut Builder::new_current_thread()).block_on(async {
         let (sender, mut receiver) = mpsc::unbounded_channel();
@@ -116,7 +135,6 @@ fn task_without_budget_gets_nothing_from_timers_and_channels() {
 }
 
 /// `foreign_task.rs` advances the clock so while a held task keeps the runtime busy.
-#[test]
 fn first_poll_of_advance_moves_the_clock() {
     paused(&mut Builder::new_current_thread()).block_on(async {
         let start = Instant::now();
@@ -126,7 +144,6 @@ fn first_poll_of_advance_moves_the_clock() {
 }
 
 /// `run.rs` has no other control over these two orders.
-#[test]
 fn seed_of_the_runtime_decides_the_order_of_select_and_of_watch() {
     let orders = |seed: u8| {
         paused(Builder::new_current_thread().rng_seed(RngSeed::from_bytes(&[seed]))).block_on(
@@ -149,4 +166,9 @@ fn seed_of_the_runtime_decides_the_order_of_select_and_of_watch() {
     };
     assert_eq!(orders(1), orders(1));
     assert_ne!(orders(1).0, orders(2).0);
+}
+
+#[test]
+fn this_tokio_passes() {
+    run_once();
 }

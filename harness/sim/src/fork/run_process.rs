@@ -1,0 +1,81 @@
+//! Gives a whole run its own process, so that it can neither leak state nor end the test.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use super::{copy, exit, wait_for};
+
+static IS_RUN_PROCESS: AtomicBool = AtomicBool::new(false);
+
+/// A copy of this process. Dropping it kills the copy and the programs that it has started.
+pub struct RunProcess {
+    id: libc::pid_t,
+    has_ended: bool,
+}
+
+impl RunProcess {
+    /// Calls `run` in a copy whose standard output and error go to `output`. The caller has to make
+    /// sure that no other thread holds a lock that `run` needs.
+    pub fn start(output: &File, run: impl FnOnce()) -> io::Result<Self> {
+        if let Some(id) = copy(usize::MAX)? {
+            return Ok(RunProcess { id, has_ended: false });
+        }
+        IS_RUN_PROCESS.store(true, Relaxed);
+        // SAFETY: the only pointer is valid for its call.
+        unsafe {
+            libc::setpgid(0, 0);
+            libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
+            libc::dup2(output.as_raw_fd(), libc::STDOUT_FILENO);
+            libc::dup2(output.as_raw_fd(), libc::STDERR_FILENO);
+        }
+        exit(catch_unwind(AssertUnwindSafe(run)).is_err().into())
+    }
+
+    /// Waits until the copy has ended.
+    pub fn wait(mut self) -> io::Result<ExitStatus> {
+        self.has_ended = true;
+        wait_for(self.id)
+    }
+}
+
+impl Drop for RunProcess {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            // SAFETY: the call takes no pointer, and the ID is our child's until we have waited for it.
+            unsafe { libc::kill(self.id, libc::SIGKILL) };
+            _ = wait_for(self.id);
+        }
+        // SAFETY: the call takes no pointer. Linux does not reuse a group's ID while it has members.
+        unsafe { libc::killpg(self.id, libc::SIGKILL) };
+    }
+}
+
+/// Returns whether this process is a [`RunProcess`].
+pub fn is_run_process() -> bool {
+    IS_RUN_PROCESS.load(Relaxed)
+}
+
+/// Makes the kernel kill a command's process when the thread that spawns it ends.
+pub fn kill_with_parent(command: &mut Command) -> &mut Command {
+    // SAFETY: `prctl` is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| {
+            libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong);
+            Ok(())
+        })
+    }
+}
+
+/// Returns the CPU time that this process has used.
+pub fn cpu_time() -> Duration {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the call.
+    unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut time) };
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}

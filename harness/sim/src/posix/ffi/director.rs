@@ -1,0 +1,148 @@
+//! Decides whether a socket of the director is real or simulated.
+//!
+//! A test can reach real servers through blocking sockets, so such a socket starts as a real one.
+//! But hyper and tonic also create blocking sockets, and only later hand them to tokio. A socket is
+//! therefore *adopted*, which replaces it with a simulated one, as soon as it is:
+//!
+//! - bound or connected in non-blocking mode;
+//! - aimed at a simulated host; or
+//! - registered with the run's runtime.
+
+use std::cell::Cell;
+use std::ffi::{c_int, c_ulong};
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, RawFd};
+use std::time::Duration;
+
+use libc::{IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, sockaddr};
+
+use super::last_error;
+use super::sockets::kind;
+use crate::posix::{Result, is_director, is_inside, sockets};
+use crate::socket_abi::address::decode;
+use crate::state::with_state;
+
+/// The options that an adopted socket keeps, by level.
+const OPTIONS: [(c_int, &[c_int]); 3] = [
+    (SOL_SOCKET, &[libc::SO_KEEPALIVE, libc::SO_LINGER, libc::SO_REUSEADDR, libc::SO_REUSEPORT]),
+    (
+        IPPROTO_TCP,
+        &[
+            libc::TCP_NODELAY,
+            libc::TCP_KEEPIDLE,
+            libc::TCP_KEEPINTVL,
+            libc::TCP_KEEPCNT,
+            libc::TCP_USER_TIMEOUT,
+        ],
+    ),
+    (IPPROTO_IPV6, &[libc::IPV6_V6ONLY]),
+];
+
+/// A parallel run can hold the same real port for the moment before it adopts its socket.
+const BIND_ATTEMPTS: u32 = 100;
+const BIND_INTERVAL: Duration = Duration::from_millis(5);
+
+thread_local! {
+    /// std's `connect_timeout` is a blocking call that uses non-blocking mode internally. Unlike
+    /// socket2, it switches with `ioctl`.
+    static SWITCHED_BY_IOCTL: Cell<Option<RawFd>> = const { Cell::new(None) };
+}
+
+pub(super) fn observe_new_socket() {
+    SWITCHED_BY_IOCTL.set(None);
+}
+
+pub(super) fn observe_ioctl(fd: RawFd, request: c_ulong) {
+    if request == libc::FIONBIO {
+        SWITCHED_BY_IOCTL.set(Some(fd));
+    }
+}
+
+/// Binds a real socket by calling `real`. Returns `None` if it has adopted the socket instead.
+#[expect(clippy::disallowed_methods, reason = "waits for a real port")]
+pub(super) fn bind(fd: RawFd, real: impl Fn() -> c_int) -> Option<Result<()>> {
+    if is_nonblocking(fd) && adopt(fd).is_some() {
+        return None;
+    }
+    for _ in 0..BIND_ATTEMPTS {
+        match (real() < 0).then(last_error) {
+            None => return Some(Ok(())),
+            Some(libc::EADDRINUSE) => std::thread::sleep(BIND_INTERVAL),
+            // A privileged port, or an address that only the simulated host has.
+            Some(libc::EACCES | libc::EADDRNOTAVAIL) if adopt(fd).is_some() => return None,
+            Some(error) => return Some(Err(error)),
+        }
+    }
+    Some(Err(libc::EADDRINUSE))
+}
+
+/// Returns whether it has adopted a socket that is about to connect to `address`.
+pub(super) fn adopt_to_connect(fd: RawFd, address: &[u8]) -> bool {
+    let is_async = is_director() && is_nonblocking(fd) && SWITCHED_BY_IOCTL.get() != Some(fd);
+    if is_async { adopt(fd).is_some() } else { adopt_to_send(fd, address) }
+}
+
+/// Returns whether it has adopted a socket that is about to send to `address`.
+pub(super) fn adopt_to_send(fd: RawFd, address: &[u8]) -> bool {
+    let is_simulated =
+        |to: SocketAddr| with_state(|it| it.by_ip.contains_key(&to.ip())) == Some(true);
+    is_inside() && parse(address).is_some_and(is_simulated) && adopt(fd).is_some()
+}
+
+/// Returns `None` if the descriptor is not an unconnected TCP or UDP socket.
+pub(super) fn adopt(fd: RawFd) -> Option<()> {
+    let number = |name| Some(c_int::from_ne_bytes(*option(fd, SOL_SOCKET, name)?.first_chunk()?));
+    let kind = kind(number(libc::SO_DOMAIN)?, number(libc::SO_TYPE)?, number(libc::SO_PROTOCOL)?)?;
+    if name(fd, libc::getpeername).is_some() {
+        return None;
+    }
+    let is_listening = number(libc::SO_ACCEPTCONN)? != 0;
+    let is_nonblocking = is_nonblocking(fd);
+    let local = name(fd, libc::getsockname).filter(|it| it.port() != 0);
+    let mut options = Vec::new();
+    for (level, names) in OPTIONS {
+        options
+            .extend(names.iter().filter_map(|&name| Some((level, name, option(fd, level, name)?))));
+    }
+    // This closes the real socket, but keeps its number reserved.
+    let placeholder = std::fs::File::open("/dev/null").ok()?;
+    // SAFETY: the call takes no pointer, and the caller owns `fd`.
+    unsafe { libc::dup3(placeholder.as_raw_fd(), fd, libc::O_CLOEXEC) };
+    sockets::open(kind, is_nonblocking, Some(fd)).ok()?;
+    let configured = sockets::call(fd, |table, id| {
+        for (level, name, value) in options {
+            table[id].set_option(level, name, &value)?;
+        }
+        local.map_or(Ok(()), |local| table.bind(id, local))?;
+        if is_listening { table.listen(id) } else { Ok(()) }
+    });
+    configured.ok()
+}
+
+fn is_nonblocking(fd: RawFd) -> bool {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::fcntl(fd, libc::F_GETFL) & libc::O_NONBLOCK != 0 }
+}
+
+fn option(fd: RawFd, level: c_int, name: c_int) -> Option<Vec<u8>> {
+    // SAFETY: `query` passes a buffer and its size.
+    query(|start, length| unsafe { libc::getsockopt(fd, level, name, start.cast(), length) })
+}
+
+fn name(
+    fd: RawFd,
+    get: unsafe extern "C" fn(c_int, *mut sockaddr, *mut u32) -> c_int,
+) -> Option<SocketAddr> {
+    // SAFETY: `query` passes a buffer and its size.
+    parse(&query(|start, length| unsafe { get(fd, start.cast(), length) })?)
+}
+
+fn query(call: impl FnOnce(*mut u8, *mut u32) -> c_int) -> Option<Vec<u8>> {
+    let mut value = [0; size_of::<libc::sockaddr_storage>()];
+    let mut length = value.len() as u32;
+    (call(value.as_mut_ptr(), &raw mut length) == 0).then(|| value[..length as usize].to_vec())
+}
+
+fn parse(address: &[u8]) -> Option<SocketAddr> {
+    decode(address, false).or_else(|_| decode(address, true)).ok()?
+}

@@ -1,0 +1,193 @@
+//! The file functions that `std::fs` uses. They apply a pod's mounts, and stop a dead process's changes.
+
+use std::borrow::Cow;
+use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_uint, c_void};
+use std::os::fd::RawFd;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::Path;
+
+use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TRUNC};
+
+use super::{count, fail, status};
+use crate::posix::files::{discard_change, discard_removal, is_late_flush, sync, track};
+use crate::posix::{is_inside, with_system};
+
+type Name = *const c_char;
+
+overrides! {
+    fn open(path: Name, flags: c_int, mode: c_uint) -> c_int {
+        open_file(AT_FDCWD, path, flags, mode)
+    }
+
+    fn open64(path: Name, flags: c_int, mode: c_uint) -> c_int {
+        open_file(AT_FDCWD, path, flags, mode)
+    }
+
+    fn openat(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> c_int {
+        open_file(directory, path, flags, mode)
+    }
+
+    fn openat64(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> c_int {
+        open_file(directory, path, flags, mode)
+    }
+
+    fn flock(fd: c_int, operation: c_int) -> c_int {
+        // The descriptor can be a duplicate, or come from the test.
+        (is_inside() && operation != libc::LOCK_UN).then(|| track(fd))?;
+        discard_change().map(status)
+    }
+
+    fn pwrite64(fd: c_int, data: *const u8, size: usize, offset: i64) -> isize {
+        discard_write(fd, || size)
+    }
+
+    fn pwrite(fd: c_int, data: *const u8, size: usize, offset: i64) -> isize {
+        discard_write(fd, || size)
+    }
+
+    fn ftruncate64(fd: c_int, size: i64) -> c_int {
+        discard_change().map(status)
+    }
+
+    fn fsync(fd: c_int) -> c_int {
+        sync().map(status)
+    }
+
+    fn fdatasync(fd: c_int) -> c_int {
+        sync().map(status)
+    }
+
+    fn mkdir(path: Name, mode: c_uint) -> c_int {
+        change(path, |path| mkdir::real(path, mode))
+    }
+
+    fn chmod(path: Name, mode: c_uint) -> c_int {
+        change(path, |path| chmod::real(path, mode))
+    }
+
+    fn rename(from: Name, to: Name) -> c_int {
+        let from = locate(from)?;
+        change(to, |to| rename::real(from.as_ptr(), to))
+    }
+
+    fn linkat(source: c_int, from: Name, target: c_int, to: Name, flags: c_int) -> c_int {
+        let from = locate(from)?;
+        change(to, |to| linkat::real(source, from.as_ptr(), target, to, flags))
+    }
+
+    fn symlink(from: Name, to: Name) -> c_int {
+        let from = locate(from)?;
+        change(to, |to| symlink::real(from.as_ptr(), to))
+    }
+
+    fn unlink(path: Name) -> c_int {
+        remove(AT_FDCWD, path, 0)
+    }
+
+    fn rmdir(path: Name) -> c_int {
+        remove(AT_FDCWD, path, libc::AT_REMOVEDIR)
+    }
+
+    fn unlinkat(directory: c_int, path: Name, flags: c_int) -> c_int {
+        remove(directory, path, flags)
+    }
+
+    fn statx(directory: c_int, path: Name, flags: c_int, mask: c_uint, to: *mut c_void) -> c_int {
+        Some(statx::real(directory, locate(path)?.as_ptr(), flags, mask, to))
+    }
+
+    fn opendir(path: Name) -> *mut c_void {
+        Some(opendir::real(locate(path)?.as_ptr()))
+    }
+
+    fn readlink(path: Name, to: *mut c_char, room: usize) -> isize {
+        Some(readlink::real(locate(path)?.as_ptr(), to, room))
+    }
+
+    fn realpath(path: Name, to: *mut c_char) -> *mut c_char {
+        // `dlsym` can find an old version of `realpath`, which does not allocate its result.
+        let located = locate(path);
+        let path = located.as_ref().map_or(path, |it| it.as_ptr());
+        Some(if to.is_null() { canonicalize_file_name(path) } else { realpath::real(path, to) })
+    }
+}
+
+unsafe extern "C" {
+    fn canonicalize_file_name(path: Name) -> *mut c_char;
+}
+
+/// Returns the real path behind the caller's path, or `None` outside a run.
+unsafe fn locate<'a>(path: Name) -> Option<Cow<'a, CStr>> {
+    let path = (is_inside() && !path.is_null()).then(|| CStr::from_ptr(path))?;
+    let mounted = as_path(path).is_absolute().then(|| with_system(|it| it.mounted(as_path(path)))?);
+    let mounted =
+        mounted.flatten().and_then(|it| CString::new(it.into_os_string().into_vec()).ok());
+    Some(mounted.map_or(Cow::Borrowed(path), Cow::Owned))
+}
+
+fn as_path(path: &CStr) -> &Path {
+    OsStr::from_bytes(path.to_bytes()).as_ref()
+}
+
+unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> Option<c_int> {
+    let path = locate(path)?;
+    if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0
+        && let Some(result) = discard_change()
+    {
+        let flags = flags & (O_ACCMODE | O_CLOEXEC);
+        return Some(result.map_or_else(fail, |()| open::real(c"/dev/null".as_ptr(), flags, 0)));
+    }
+    let fd = openat::real(directory, path.as_ptr(), flags, mode);
+    if fd >= 0 {
+        track(fd);
+    }
+    Some(fd)
+}
+
+unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
+    let path = locate(path)?;
+    Some(discard_change().map_or_else(|| real(path.as_ptr()), status))
+}
+
+unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {
+    let path = locate(path)?;
+    let discarded = discard_removal(as_path(&path));
+    Some(discarded.map_or_else(|| unlinkat::real(directory, path.as_ptr(), flags), status))
+}
+
+#[inline(always)]
+pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<isize> {
+    if !is_inside() || fd <= libc::STDERR_FILENO {
+        return None;
+    }
+    let discarded = if is_late_flush(fd) { Some(Ok(())) } else { discard_change() };
+    discarded.map(|result| count(result.map(|()| size())))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+impl FileId {
+    pub fn of(fd: RawFd) -> Option<Self> {
+        // SAFETY: all zeros are a valid `stat`, and the call writes only to it.
+        unsafe {
+            let mut stat: libc::stat = std::mem::zeroed();
+            (libc::fstat(fd, &raw mut stat) == 0)
+                .then_some(FileId { device: stat.st_dev, inode: stat.st_ino })
+        }
+    }
+}
+
+/// Releases a descriptor's `flock` and open file description locks. POSIX record locks belong to
+/// the whole test process, so they never block a host.
+pub(crate) fn unlock(fd: RawFd) {
+    // SAFETY: all zeros are a valid `flock` that covers the whole file.
+    unsafe {
+        flock::real(fd, libc::LOCK_UN);
+        let range = libc::flock { l_type: libc::F_UNLCK as i16, ..std::mem::zeroed() };
+        libc::fcntl(fd, libc::F_OFD_SETLK, &raw const range);
+    }
+}

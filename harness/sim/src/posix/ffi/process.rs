@@ -1,0 +1,153 @@
+//! Threads, sleeps, signals and child processes. Most of these are [refused](crate::refused_call),
+//! also in runs that do not simulate the C library.
+
+use std::ffi::{c_int, c_long, c_void};
+use std::time::Duration;
+
+use libc::{EPERM, pthread_t, timespec};
+
+use super::fail;
+use crate::posix::{ROLE, Role, is_director, jobs, role};
+use crate::refused_call::{self, Call, is_process, refuse};
+use crate::watchdog;
+
+/// The exit status of a failed `cargo test`.
+const FAILED_TEST: c_int = 101;
+
+/// `pthread_exit` unwinds through this function.
+type ThreadMain = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
+
+overrides! {
+    fn fork() -> c_int {
+        refuse(Call::Command).then(|| fail(EPERM))
+    }
+
+    fn posix_spawnp(
+        id: usize, file: usize, actions: usize, attributes: usize, arguments: usize, variables: usize
+    ) -> c_int {
+        if refuse(Call::Command) {
+            return Some(EPERM);
+        }
+        // The test's own children must not inherit this thread's seccomp filter.
+        let spawn = move || posix_spawnp::real(id, file, actions, attributes, arguments, variables);
+        is_director().then(|| watchdog::delegate(spawn))?
+    }
+
+    fn nanosleep(time: *const timespec, rest: *mut timespec) -> c_int {
+        sleep(|| duration(&*time))
+    }
+
+    fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, rest: usize) -> c_int {
+        let is_deadline = flags & libc::TIMER_ABSTIME != 0;
+        sleep(|| if is_deadline { until(clock, &*time) } else { duration(&*time) })
+    }
+
+    fn sigaction(signal: c_int, new: usize, old: *mut libc::sigaction) -> c_int {
+        ignores_handler(signal).then(|| {
+            if !old.is_null() {
+                // All zeros are the default action.
+                old.write_bytes(0, 1);
+            }
+            0
+        })
+    }
+
+    fn exit(status: c_int) -> () {
+        is_process().then(|| {
+            refused_call::explain_exit(status);
+            // `exit` would first drop the state of this run, in the middle of a poll.
+            libc::_exit(FAILED_TEST)
+        })
+    }
+
+    fn pthread_create(
+        thread: *mut pthread_t, attributes: usize, main: ThreadMain, argument: *mut c_void
+    ) -> c_int {
+        let is_free = !jobs::claims_new_thread() && (is_process() || role() == Role::Joined);
+        is_free.then(|| start_thread(thread, attributes, Start { main, argument }))
+    }
+
+    fn pthread_join(thread: pthread_t, result: usize) -> c_int {
+        refused_call::observe_join(thread);
+        None
+    }
+}
+
+fn sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
+    match role() {
+        Role::Job => jobs::sleep(duration()),
+        Role::Joined => return None,
+        _ => refuse(Call::Sleep).then_some(())?,
+    }
+    Some(0)
+}
+
+fn duration(time: &timespec) -> Duration {
+    Duration::new(time.tv_sec.max(0) as u64, time.tv_nsec as u32)
+}
+
+fn until(clock: c_int, deadline: &timespec) -> Duration {
+    let mut now = timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `now` is valid for the call.
+    unsafe { libc::clock_gettime(clock, &raw mut now) };
+    duration(deadline).saturating_sub(duration(&now))
+}
+
+/// A simulated server's handler would take Ctrl-C from the real process.
+fn ignores_handler(signal: c_int) -> bool {
+    match signal {
+        // A new thread installs these to report stack overflows.
+        libc::SIGSEGV | libc::SIGBUS => false,
+        libc::SIGINT | libc::SIGTERM if is_director() => true,
+        _ => is_process(),
+    }
+}
+
+struct Start {
+    main: ThreadMain,
+    argument: *mut c_void,
+}
+
+unsafe fn start_thread(thread: *mut pthread_t, attributes: usize, start: Start) -> c_int {
+    let result = match role() {
+        Role::Outside => pthread_create::real(thread, attributes, start.main, start.argument),
+        _ => pthread_create::real(
+            thread,
+            attributes,
+            joined_main,
+            Box::into_raw(Box::new(start)).cast(),
+        ),
+    };
+    if result == 0 {
+        refused_call::observe_thread(*thread);
+    }
+    result
+}
+
+unsafe extern "C-unwind" fn joined_main(start: *mut c_void) -> *mut c_void {
+    let Start { main, argument } = *Box::from_raw(start.cast());
+    ROLE.set(Role::Joined);
+    main(argument)
+}
+
+/// Handles a call of the C function `syscall`, or returns `None` to let the kernel handle it.
+#[inline(always)]
+pub(crate) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Option<c_long> {
+    let [_, operation, _, deadline, ..] = arguments;
+    let error = match number {
+        _ if role() == Role::Outside => return None,
+        // tokio's pool waits for its keep-alive time of zero. std turns that into a deadline on the
+        // virtual clock, which means nothing to the kernel.
+        libc::SYS_futex
+            if role() == Role::Job
+                && operation as c_int & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT_BITSET =>
+        {
+            let deadline = (deadline as *const timespec).as_ref()?;
+            until(libc::CLOCK_MONOTONIC, deadline).is_zero().then_some(libc::ETIMEDOUT)?
+        }
+        libc::SYS_socket if refuse(Call::OtherDescriptor) => EPERM,
+        libc::SYS_io_uring_setup if !is_director() => libc::ENOSYS,
+        _ => return None,
+    };
+    Some(fail(error).into())
+}

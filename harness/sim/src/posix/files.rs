@@ -1,0 +1,107 @@
+//! Makes real files behave as if a killed process were gone.
+//!
+//! Its destructors still run here, and tokio keeps its spawned tasks until the run ends. So its
+//! changes to files are discarded, and its locks are released without closing its descriptors.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::os::fd::RawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use super::ffi::{FileId, unlock};
+use super::{Result, Role, is_inside, on_run_thread, role};
+use crate::process_state::ProcessId;
+use crate::{current, foreign_task, io_events, net};
+
+/// How the `tempfile` crate names its files and directories.
+const TEMPORARY_PREFIX: &[u8] = b".tmp";
+
+struct OpenFile {
+    process: ProcessId,
+    id: FileId,
+    is_released: bool,
+}
+
+thread_local! {
+    /// The file that was last opened under each descriptor. It may have been closed since.
+    static OPENED: RefCell<BTreeMap<RawFd, OpenFile>> = const { RefCell::new(BTreeMap::new()) };
+    static LEFT_BEHIND: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Records that the caller owns a descriptor. Watching `flock` would not be enough, because crates
+/// such as `fs4` lock through raw system calls.
+pub(super) fn track(fd: RawFd) {
+    on_run_thread(|| {
+        OPENED.with_borrow_mut(|opened| match current::process().zip(FileId::of(fd)) {
+            Some((process, id)) => opened.insert(fd, OpenFile { process, id, is_released: false }),
+            None => opened.remove(&fd),
+        })
+    });
+}
+
+pub(crate) fn release_locks(process: ProcessId) {
+    OPENED.with_borrow_mut(|opened| {
+        for (fd, file) in opened.iter_mut().filter(|(_, file)| file.process == process) {
+            file.release(*fd);
+        }
+    });
+}
+
+impl OpenFile {
+    fn release(&mut self, fd: RawFd) {
+        if !std::mem::replace(&mut self.is_released, true) && self.is_open_as(fd) {
+            unlock(fd);
+        }
+    }
+
+    fn is_open_as(&self, fd: RawFd) -> bool {
+        FileId::of(fd) == Some(self.id)
+    }
+}
+
+/// Returns whether a dead process's spawned task is flushing a file, because the run has ended.
+pub(super) fn is_late_flush(fd: RawFd) -> bool {
+    let is_abandoned = |file: &OpenFile| file.is_released && file.is_open_as(fd);
+    role() == Role::Run
+        && !net::is_running()
+        && OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(is_abandoned))
+}
+
+/// Returns the result of a change that must not happen, because its process is dead.
+pub(super) fn discard_change() -> Option<Result<()>> {
+    if !is_inside() || !on_run_thread(current::is_dead) {
+        return None;
+    }
+    // Code that was killed in the middle of a poll must not go on to acknowledge the change.
+    // Destructors get no error, because a second panic would abort the test process.
+    let is_interrupted = on_run_thread(foreign_task::is_postponed) && !std::thread::panicking();
+    Some(if is_interrupted { Err(libc::EIO) } else { Ok(()) })
+}
+
+/// Like [`discard_change`], but still removes a temporary file after the run.
+pub(super) fn discard_removal(path: &Path) -> Option<Result<()>> {
+    let result = discard_change()?;
+    let name = path.file_name().unwrap_or_default().as_bytes();
+    if path.is_absolute() && name.starts_with(TEMPORARY_PREFIX) {
+        on_run_thread(|| LEFT_BEHIND.with_borrow_mut(|paths| paths.push(path.to_owned())));
+    }
+    Some(result)
+}
+
+/// Replaces a process's `fsync`. No fault damages real files, so waiting for the disk gains nothing.
+pub(super) fn sync() -> Option<Result<()>> {
+    let process = is_inside().then(|| on_run_thread(current::process))??;
+    discard_change().or_else(|| {
+        on_run_thread(|| io_events::report_sync(process));
+        Some(Ok(()))
+    })
+}
+
+pub(super) fn clean_up() {
+    // An unfinished job never closes its files.
+    OPENED.take().into_iter().for_each(|(fd, mut file)| file.release(fd));
+    for path in LEFT_BEHIND.take() {
+        _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
+    }
+}

@@ -1,0 +1,163 @@
+//! Sends and receives on UDP sockets. A datagram within a host or pod goes straight to its socket.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::task::{Context, Poll};
+
+use harness_env::net::{Arrival, DatagramPort};
+use libc::{EPOLLERR, EPOLLIN, EPOLLOUT};
+use tokio::io::ReadBuf;
+
+use super::addresses::{Pair, forward};
+use super::events::{Events, flag};
+use super::socket::{Received, Socket, State, errno};
+use super::table::{Id, Table};
+use crate::io_events::{self, Operation};
+use crate::posix::Result;
+use crate::udp;
+
+const DATAGRAM_MAX: usize = 65_507;
+
+#[derive(Default)]
+pub(super) struct Datagrams {
+    /// `None` unless other hosts can reach the socket.
+    port: Option<Box<dyn DatagramPort>>,
+    inbox: VecDeque<Datagram>,
+    /// The pod behind each cluster IP that the socket has sent to.
+    backends: BTreeMap<SocketAddr, SocketAddr>,
+}
+
+struct Datagram {
+    sender: SocketAddr,
+    bytes: Vec<u8>,
+}
+
+impl Datagrams {
+    /// Makes a pod's response come from the cluster IP that the request went to.
+    fn visible(&self, sender: SocketAddr) -> SocketAddr {
+        self.backends
+            .iter()
+            .find(|(_, pod)| **pod == sender)
+            .map_or(sender, |(service, _)| *service)
+    }
+}
+
+impl Socket {
+    fn datagrams(&mut self) -> &mut Datagrams {
+        let State::Datagrams(datagrams) = &mut self.state else {
+            unreachable!("it is a UDP socket")
+        };
+        datagrams
+    }
+
+    pub(super) fn open_datagram_port(&mut self, address: SocketAddr) -> Result<()> {
+        if self.kind.is_udp {
+            self.datagrams().port = Some(udp::bind(self.process, address).map_err(errno)?);
+            self.collect_arrivals();
+        }
+        Ok(())
+    }
+
+    pub(super) fn datagram_events(&mut self) -> Events {
+        self.collect_arrivals();
+        EPOLLOUT
+            | flag(!self.datagrams().inbox.is_empty(), EPOLLIN)
+            | flag(self.error.is_some(), EPOLLERR)
+    }
+
+    pub(super) fn receive_datagram(
+        &mut self,
+        buffer: &mut ReadBuf<'_>,
+        is_peek: bool,
+    ) -> Result<Received> {
+        self.collect_arrivals();
+        self.error.take().map_or(Ok(()), Err)?;
+        let process = self.process;
+        let datagrams = self.datagrams();
+        let Datagram { sender, bytes } = datagrams.inbox.front().ok_or(libc::EAGAIN)?;
+        buffer.put_slice(&bytes[..bytes.len().min(buffer.remaining())]);
+        let received = Received { size: bytes.len(), sender: Some(datagrams.visible(*sender)) };
+        if !is_peek {
+            io_events::record(process, Operation::Read, *sender, false, bytes);
+            datagrams.inbox.pop_front();
+        }
+        Ok(received)
+    }
+
+    fn collect_arrivals(&mut self) {
+        while let State::Datagrams(Datagrams { port: Some(port), .. }) = &self.state
+            && let Poll::Ready(arrival) =
+                port.poll_receive(&mut Context::from_waker(&self.watchers.waker))
+        {
+            self.enqueue(arrival);
+        }
+    }
+
+    fn enqueue(&mut self, arrival: Arrival) {
+        let (Arrival::Datagram(sender, _) | Arrival::Refusal(sender)) = arrival;
+        let is_from_peer = Some(self.datagrams().visible(sender)) == self.peer;
+        let has_room = self.datagrams().inbox.len() < udp::QUEUE_MAX;
+        match arrival {
+            Arrival::Datagram(_, bytes) if has_room && (is_from_peer || self.peer.is_none()) => {
+                self.datagrams().inbox.push_back(Datagram { sender, bytes });
+            }
+            Arrival::Refusal(_) if is_from_peer => self.error = Some(libc::ECONNREFUSED),
+            _ => {}
+        }
+    }
+
+    fn deliver_locally(&mut self, arrival: Arrival) {
+        self.enqueue(arrival);
+        self.watchers.waker.wake_by_ref();
+    }
+}
+
+impl Table {
+    pub(super) fn associate(&mut self, id: Id, to: Option<SocketAddr>) -> Result<()> {
+        self.ensure_bound(id)?;
+        let socket = &mut self[id];
+        let pair = to.map(|to| socket.addresses_for(to)).transpose()?;
+        socket.local = pair.map(|it| it.client).or(socket.local);
+        socket.peer = pair.map(|it| it.server);
+        Ok(())
+    }
+
+    pub(super) fn send_datagram(
+        &mut self,
+        id: Id,
+        bytes: &[u8],
+        to: Option<SocketAddr>,
+    ) -> Result<()> {
+        self.ensure_bound(id)?;
+        let socket = &mut self[id];
+        let Pair { client, server } =
+            socket.addresses_for(to.or(socket.peer).ok_or(libc::EDESTADDRREQ)?)?;
+        if bytes.len() > DATAGRAM_MAX {
+            return Err(libc::EMSGSIZE);
+        }
+        socket.error.take().map_or(Ok(()), Err)?;
+        let Socket { process, ip, .. } = *socket;
+        if socket.is_local(server.ip()) {
+            let is_receiver = |it: &Id| self[*it].kind.is_udp && self[*it].covers(server);
+            let receiver = self.bound_to(ip, server.port()).find(is_receiver);
+            match receiver {
+                Some(receiver) => {
+                    self[receiver].deliver_locally(Arrival::Datagram(client, bytes.to_vec()))
+                }
+                None => self[id].deliver_locally(Arrival::Refusal(server)),
+            }
+            return Ok(());
+        }
+        let datagrams = socket.datagrams();
+        let Some(backend) = forward(ip, server, true, datagrams.backends.remove(&server)) else {
+            socket.deliver_locally(Arrival::Refusal(server));
+            return Ok(());
+        };
+        if backend != server {
+            datagrams.backends.insert(server, backend);
+        }
+        datagrams.port.as_ref().ok_or(libc::ENETUNREACH)?.send(backend, bytes.to_vec());
+        io_events::record(process, Operation::Write, backend, true, bytes);
+        Ok(())
+    }
+}
