@@ -1,20 +1,14 @@
-//! Configures a simulation and executes one run of it.
+//! Configures a simulation.
 
-use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
-use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use harness_sim::{Config, MachineSpec, World};
-use tokio::task::LocalSet;
-use tokio::time::{sleep, timeout};
+use harness_env::WallTime;
+use harness_sim::{MachineSpec, World};
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
 
-use crate::hosts::{TEST_HOST, spare_host};
-use crate::report::{Failure, Run, Transcript};
-use crate::{Etcd, Result, Sim};
-
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::hosts::TEST_HOST;
+use crate::{Etcd, Schedule};
 
 /// Returns a simulation builder. By default, the simulation has only the hosts that the test adds.
 pub fn sim() -> Builder {
@@ -24,6 +18,12 @@ pub fn sim() -> Builder {
         max_hosts: 16,
         preemption: 0.0,
         shuffles_tasks: true,
+        simulates_os: true,
+        allows_unknown_names: false,
+        start: None,
+        budget: 500,
+        cpu_limit: Duration::from_secs(10),
+        schedule: None,
         etcd: None,
         #[cfg(feature = "kubernetes")]
         kubernetes: None,
@@ -34,13 +34,19 @@ pub fn sim() -> Builder {
 
 /// The configuration of a simulation. See [`sim()`].
 #[derive(Clone, Debug)]
-#[must_use = "call `run` or `sweep` to start the simulation"]
+#[must_use = "call `run`, `sweep` or `search` to start the simulation"]
 pub struct Builder {
     pub(crate) seed: u64,
-    time_limit: Duration,
+    pub(crate) time_limit: Duration,
     pub(crate) max_hosts: usize,
-    preemption: f64,
+    pub(crate) preemption: f64,
     pub(crate) shuffles_tasks: bool,
+    pub(crate) simulates_os: bool,
+    pub(crate) allows_unknown_names: bool,
+    pub(crate) start: Option<WallTime>,
+    pub(crate) budget: usize,
+    pub(crate) cpu_limit: Duration,
+    pub(crate) schedule: Option<Schedule>,
     pub(crate) etcd: Option<Etcd>,
     #[cfg(feature = "kubernetes")]
     pub(crate) kubernetes: Option<crate::kubernetes::Settings>,
@@ -91,6 +97,54 @@ impl Builder {
         Builder { shuffles_tasks, ..self }
     }
 
+    /// Starts the wall clock at midnight UTC of a date such as `"2026-06-01"`, for example to make
+    /// your certificates valid. The default is 1 January 2017.
+    ///
+    /// # Panics
+    /// If the text is not a date between 1970 and 2200.
+    #[track_caller]
+    pub fn start_date(self, date: &str) -> Self {
+        let parsed =
+            Date::strptime("%F", date.trim()).ok().filter(|it| (1970..=2200).contains(&it.year()));
+        let Some(midnight) = parsed.and_then(|it| it.to_zoned(TimeZone::UTC).ok()) else {
+            panic!("invalid start date {date:?}; expected YYYY-MM-DD between 1970 and 2200")
+        };
+        Builder { start: Some(WallTime::from_unix(midnight.timestamp().as_second())), ..self }
+    }
+
+    /// Sets whether sockets, name lookups, `spawn_blocking`, variables and the effects of a kill on
+    /// files are simulated. They are by default. Otherwise hosts can use only their [`Env`](crate::Env).
+    pub fn simulate_os(self, simulates_os: bool) -> Self {
+        Builder { simulates_os, ..self }
+    }
+
+    /// Makes the lookup of an unknown name return an error, instead of failing the test. Use this if
+    /// your code retries until its peers exist.
+    pub fn allow_unknown_names(self) -> Self {
+        Builder { allows_unknown_names: true, ..self }
+    }
+
+    /// Adds the `log` crate's records to failure reports and [`Sim::events`](crate::Sim::events).
+    ///
+    /// This installs the test binary's global logger, so a later `env_logger::init()` panics. If
+    /// there already is a logger, it prints a warning instead.
+    pub fn capture_log_records(self) -> Self {
+        if !World::capture_log_records() {
+            let warning =
+                "`capture_log_records` has no effect, because another logger is installed";
+            crate::report::print_warnings(&[warning.to_owned()]);
+        }
+        self
+    }
+
+    /// Sets how much CPU time a task may use without yielding. The default is 10 seconds.
+    ///
+    /// In a [search](Self::search), the run then fails. It also fails if it is blocked for three times
+    /// as long. Other runs cannot be stopped, and print their seed and host after this much real time.
+    pub fn cpu_limit(self, cpu_limit: Duration) -> Self {
+        Builder { cpu_limit, ..self }
+    }
+
     /// Returns the machines that exist before the test adds any.
     pub(crate) fn machines(&self) -> Vec<MachineSpec> {
         let mut machines = vec![MachineSpec::new(TEST_HOST)];
@@ -99,92 +153,4 @@ impl Builder {
         machines.extend(self.kubernetes.iter().flat_map(|it| it.machines()));
         machines
     }
-
-    /// Runs the test once. `replay` is the command that repeats this seed.
-    pub(crate) fn execute<T: Send>(
-        &self,
-        seed: u64,
-        replay: String,
-        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
-    ) -> Result<Run<T>, Failure> {
-        let spares = (0..self.max_hosts).map(|index| MachineSpec::new(spare_host(index)));
-        let config = Config::new(seed).preemption(self.preemption);
-        let config = self.machines().into_iter().chain(spares).fold(config, Config::machine);
-        let director = async |world| {
-            let mut value = None;
-            let sim = Sim::enter(world, self.clone());
-            let test = async {
-                value = Some(test(sim).await?);
-                sim.finish_clients().await;
-                // Lets a host run that was added at the last moment.
-                sleep(Duration::from_millis(1)).await;
-                Ok(())
-            };
-            LocalSet::new().run_until(self.supervise(sim, world, test.boxed_local())).await;
-            let transcript = Transcript::new(sim, replay);
-            (sim.leave().map_or(Ok(value), Err), transcript)
-        };
-        harness_sim::run_then(config, director, |report| match report.result {
-            (Ok(value), transcript) => {
-                let value = value.expect("a run without a failure has finished its test");
-                Ok(Run { seed, digest: report.digest, value, transcript })
-            }
-            (Err(message), transcript) => Err(Failure::new(seed, message, &transcript)),
-        })
-    }
-
-    /// Starts the cluster and runs the test until it returns or something fails.
-    async fn supervise(&self, sim: Sim, world: World, test: impl Future<Output = Result>) {
-        world.on_any_panic(move |panic| {
-            let name = crate::hosts::process_label(&panic.machine, &panic.process);
-            sim.fail(format!("{name} panicked: {}", panic.message));
-        });
-        world.on_busy_loop(|| {
-            let message = "tasks ran a million times without virtual time passing; a loop probably retries or yields without sleeping";
-            Sim::current().inspect(|sim| sim.fail(message.to_owned()));
-        });
-        let main = async {
-            timeout(START_TIMEOUT, sim.start_cluster())
-                .await
-                .map_err(|_| "the cluster did not start")??;
-            tokio::select! {
-                biased;
-                result = refuse_blocking(sim, test) => result,
-                () = sleep(self.time_limit) => {
-                    let limit = self.time_limit;
-                    sim.fail(format!("the test did not finish within {limit:?} of virtual time; if it needs longer, set `time_limit`"));
-                    Ok(())
-                }
-            }
-        };
-        let result = tokio::select! {
-            biased;
-            () = sim.failed() => return,
-            result = AssertUnwindSafe(main).catch_unwind() => result,
-        };
-        if let Ok(Err(error)) = &result {
-            sim.fail(format!("the test returned an error: {}", error.report()));
-        }
-        // Panics are reported between polls.
-        tokio::task::yield_now().await;
-        if result.is_err() {
-            sim.fail("the test panicked".to_owned());
-        }
-    }
-}
-
-/// Fails the run if the test starts a blocking thread. The simulator only guards hosts, because
-/// the test has to be able to run programs: insta calls cargo, for example.
-async fn refuse_blocking(sim: Sim, test: impl Future<Output = Result>) -> Result {
-    let (mut test, runtime) = (pin!(test), tokio::runtime::Handle::current().metrics());
-    poll_fn(|context| {
-        let polled = test.as_mut().poll(context);
-        if runtime.num_blocking_threads() > 0 {
-            let message = "the test used `spawn_blocking` or `tokio::fs`, but the seed cannot control threads; \
-                           call the blocking function directly";
-            sim.fail(message.to_owned());
-        }
-        polled
-    })
-    .await
 }

@@ -3,7 +3,8 @@
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 
-use crate::report::Effect;
+use crate::hosts::Address;
+use crate::unit::Unit;
 use crate::{Env, Result, Sim};
 
 impl Sim {
@@ -29,12 +30,12 @@ impl Sim {
         let process = self.start_user_process(
             host,
             host,
-            self.world.ip(host),
+            Address::Host,
             Box::new(|env| main(env).boxed_local()),
         );
         let id = process.id;
         self.state().unawaited.borrow_mut().insert(id, (host.to_owned(), process.clone()));
-        self.register(host, host, process, None);
+        self.register(Unit::new(host, host, process, None));
         ClientResult { sim: self, id, host: host.to_owned(), receiver }.wait()
     }
 
@@ -43,10 +44,7 @@ impl Sim {
         let next = || self.state().unawaited.borrow_mut().pop_first();
         while let Some((_, (host, process))) = next() {
             if process.is_alive() {
-                Sim { is_detail: true, ..self }.log(
-                    format!("the test has returned; waiting for the client on {host}"),
-                    Effect::Known(true),
-                );
+                self.log_detail(format!("the test has returned; waiting for the client on {host}"));
                 process.exited().await;
             }
         }

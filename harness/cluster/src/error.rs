@@ -3,6 +3,8 @@
 use std::fmt;
 use std::panic::Location;
 
+use crate::etcd::Code;
+
 /// The result of a test, a host or a client.
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 
@@ -15,8 +17,10 @@ pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 pub struct Error {
     message: String,
     /// Usually shows the error's sources, which `Display` leaves out.
-    debug: String,
+    debug: Option<String>,
     location: &'static Location<'static>,
+    http_status: Option<u16>,
+    grpc_code: Option<Code>,
 }
 
 impl Error {
@@ -25,14 +29,39 @@ impl Error {
         &self.message
     }
 
+    /// Returns the HTTP status, such as 404, if the apiserver rejected a request from `Sim::kubectl`.
+    pub fn http_status(&self) -> Option<u16> {
+        self.http_status
+    }
+
+    /// Returns the gRPC code of a failed request from [`Sim::etcd`](crate::Sim::etcd). It is
+    /// `Unavailable` if no member responded.
+    pub fn grpc_code(&self) -> Option<Code> {
+        self.grpc_code
+    }
+
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn with_http_status(self, http_status: Option<u16>) -> Self {
+        Error { http_status, ..self }
+    }
+
+    pub(crate) fn with_grpc_code(self, code: Code) -> Self {
+        Error { grpc_code: Some(code), ..self }
+    }
+
+    /// Puts `context` in front of the message.
+    pub(crate) fn context(self, context: String) -> Self {
+        Error { message: format!("{context}: {}", self.message), ..self }
+    }
+
     pub(crate) fn report(&self) -> String {
-        let Error { message, debug, location } = self;
+        let Error { message, debug, location, .. } = self;
         let mut text = message.clone();
         // A location in this crate would not help the user.
         if !location.file().starts_with(file!().trim_end_matches("error.rs")) {
             text += &format!(" ({location})");
         }
-        if debug != message && *debug != format!("{message:?}") {
+        if let Some(debug) = debug {
             text += &format!("\n  {debug}");
         }
         text
@@ -42,10 +71,14 @@ impl Error {
 impl<E: fmt::Display + fmt::Debug> From<E> for Error {
     #[track_caller]
     fn from(error: E) -> Self {
+        let message = format!("{error:#}");
+        let is_informative = |debug: &String| *debug != message && *debug != format!("{message:?}");
         Error {
-            message: format!("{error:#}"),
-            debug: format!("{error:?}"),
+            debug: Some(format!("{error:?}")).filter(is_informative),
+            message,
             location: Location::caller(),
+            http_status: None,
+            grpc_code: None,
         }
     }
 }

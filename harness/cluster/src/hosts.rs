@@ -1,17 +1,15 @@
-//! Adds hosts, and starts and supervises their processes.
+//! Adds hosts, and starts the user's code on them.
 
-use std::cell::RefCell;
 use std::net::IpAddr;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use harness_env::Env;
-use harness_sim::{Exit, Process};
+use harness_sim::{Process, World};
 use send_wrapper::SendWrapper;
 use tokio::task::LocalSet;
 
-use crate::report::Effect;
 use crate::{Result, Sim};
 
 /// The host of the test's own connections.
@@ -40,40 +38,46 @@ pub(crate) fn erase(main: impl AsyncFn(Env) -> Result + 'static) -> Main {
     })
 }
 
-/// A program on a host, and its latest process.
-pub(crate) struct Unit {
-    pub host: String,
-    /// The name that selects it in a fault. Replicas share it.
-    pub name: String,
-    process: RefCell<Process>,
-    /// `None` for a client, which runs once, and for a pod, which its kubelet restarts.
-    launch: Option<Box<dyn Fn() -> Process>>,
+pub(crate) type OnceMain = Box<dyn FnOnce(Env) -> LocalBoxFuture<'static, Result>>;
+
+/// Where a process gets its IP address from.
+#[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only pods have their own"))]
+pub(crate) enum Address {
+    Host,
+    Own(IpAddr),
+    /// Another process holds it for all containers of a pod.
+    Sandbox(IpAddr),
 }
 
-impl Unit {
-    pub fn process(&self) -> Process {
-        self.process.borrow().clone()
-    }
+#[track_caller]
+pub(crate) fn check_name(name: &str) {
+    let is_valid = name.starts_with(|it: char| it.is_ascii_lowercase())
+        && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-' | '_' | '.'));
+    assert!(
+        is_valid,
+        "invalid name {name:?}: start with a letter, and use only a-z, 0-9, `-`, `_` and `.`"
+    );
 }
 
 impl Sim {
     /// Adds a host that runs `main`. Other hosts reach it by its name.
     ///
-    /// `main` runs again after each restart, with the same [disk](Env::disk). When it returns, its
-    /// tasks stop too. An error or a panic fails the test.
+    /// `main` runs again after each restart, with the same [directory](Self::dir) and [disk](Env::disk).
+    /// When it returns, its tasks stop too. An error or a panic fails the test.
     ///
     /// ```
-    /// use anatomy_cluster::{connect, listen, sim};
+    /// use anatomy_cluster::sim;
     /// use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    /// use tokio::net::{TcpListener, TcpStream};
     ///
     /// sim().run(async |sim| {
-    ///     sim.host("server", async |env| {
-    ///         let listener = listen(&env, 7).await?;
+    ///     sim.host("server", async |_| {
+    ///         let listener = TcpListener::bind("0.0.0.0:7").await?;
     ///         loop {
     ///             listener.accept().await?.0.write_u8(42).await?;
     ///         }
     ///     });
-    ///     assert_eq!(connect(&sim.env(), "server:7").await?.read_u8().await?, 42);
+    ///     assert_eq!(TcpStream::connect("server:7").await?.read_u8().await?, 42);
     ///     Ok(())
     /// });
     /// ```
@@ -92,24 +96,14 @@ impl Sim {
         let (main, host) = (erase(main), name.to_owned());
         self.start_unit(name, name, move || {
             let main = main.clone();
-            self.start_user_process(
-                &host,
-                &host,
-                self.world.ip(&host),
-                Box::new(move |env| main(env)),
-            )
+            self.start_user_process(&host, &host, Address::Host, Box::new(move |env| main(env)))
         });
     }
 
     /// Panics unless `name` can be given to a new host or Service.
     #[track_caller]
     pub(crate) fn check_new_name(self, name: &str) {
-        let is_valid = name.starts_with(|it: char| it.is_ascii_lowercase())
-            && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-' | '_' | '.'));
-        assert!(
-            is_valid,
-            "invalid name {name:?}: start with a letter, and use only a-z, 0-9, `-`, `_` and `.`"
-        );
+        check_name(name);
         let is_taken = name == "localhost"
             || self.target_names().contains(name)
             || self.state().names.borrow().contains_key(name);
@@ -128,91 +122,72 @@ impl Sim {
         self.apply_faults();
     }
 
+    /// Restarts a host or pod when it returns an error, instead of failing the test. A panic still fails it.
+    ///
+    /// `name` is a host, a Service or an image, and can be added later. A host starts again after one
+    /// second, and a pod after its kubelet's back-off.
+    pub fn restart_on_error(self, name: &str) {
+        self.state().restarted.borrow_mut().push(name.to_owned());
+    }
+
+    /// Returns a host's or pod's IP address.
+    ///
+    /// # Panics
+    /// If there is no such host or pod.
+    #[track_caller]
+    pub fn ip(self, name: &str) -> IpAddr {
+        let units = self.units_of(&self.checked(name));
+        let pod = units.iter().filter_map(|unit| unit.pod.as_ref()).find(|pod| pod.name == name);
+        match pod.map(|pod| pod.ip).or_else(|| World::lookup(name)) {
+            Some(ip) => ip,
+            None => panic!("{name:?} is not a single host or a running pod"),
+        }
+    }
+
     /// Starts the user's code. It need not be `Send`, because a run has a single thread.
     pub(crate) fn start_user_process(
         self,
         host: &str,
         name: &str,
-        ip: IpAddr,
-        main: Box<dyn FnOnce(Env) -> LocalBoxFuture<'static, Result>>,
+        address: Address,
+        main: OnceMain,
     ) -> Process {
-        let (main, label) = (SendWrapper::new(main), process_label(host, name));
-        let process = self.world.start_at(host, name, ip, move |env| {
-            self.state().envs.borrow_mut().insert(self.world.current_process(), env.clone());
-            SendWrapper::new(async move {
-                if let Err(error) = LocalSet::new().run_until(main.take()(env)).await {
-                    self.fail(format!("{label} returned an error: {}", error.report()));
-                }
-                Ok(())
-            })
-        });
+        let main = SendWrapper::new(main);
+        let program = move |env| SendWrapper::new(self.run_user_code(main.take(), env)).boxed();
+        let process = match address {
+            Address::Host => self.world.start(host, name, program),
+            Address::Own(ip) => self.world.start_at(host, name, ip, program),
+            Address::Sandbox(ip) => self.world.start_in_pod(host, name, ip, Box::new(program)),
+        };
         if self.state().config.shuffles_tasks {
             self.world.shuffle_tasks(&process);
         }
+        self.apply_variations(&process);
         process
     }
 
-    /// Starts a program that can be restarted.
-    pub(crate) fn start_unit(self, host: &str, name: &str, launch: impl Fn() -> Process + 'static) {
-        self.register(host, name, launch(), Some(Box::new(launch)));
+    async fn run_user_code(self, main: OnceMain, env: Env) -> Result<(), String> {
+        let label = process_label(&env.identity().machine, &env.identity().process);
+        self.state().envs.borrow_mut().insert(self.world.current_process(), env.clone());
+        let Err(error) = LocalSet::new().run_until(main(env)).await else { return Ok(()) };
+        if self.world.is_caller_dead() || self.caller().is_some_and(|it| it.restarts_on_error(self))
+        {
+            return Err(error.message().to_owned());
+        }
+        self.fail(format!("{label} returned an error: {}", error.report()));
+        Ok(())
     }
 
-    pub(crate) fn register(
-        self,
-        host: &str,
-        name: &str,
-        process: Process,
-        launch: Option<Box<dyn Fn() -> Process>>,
-    ) {
-        let unit =
-            Unit { host: host.to_owned(), name: name.to_owned(), process: process.into(), launch };
-        self.report_exit(&unit);
+    /// Fails the run if a setting is for a host or program that never existed.
+    pub(crate) fn check_settings(self) {
         let state = self.state();
-        let mut units = state.units.borrow_mut();
-        units.retain(|it| it.launch.is_some() || it.process().is_alive());
-        units.push(Rc::new(unit));
-    }
-
-    /// Starts a unit again if it is down and its host has power. Returns whether it did.
-    pub(crate) fn relaunch(self, unit: &Unit) -> bool {
-        let can_start = !unit.process().is_alive() && self.world.has_power(&unit.host);
-        let Some(launch) = unit.launch.as_ref().filter(|_| can_start) else { return false };
-        unit.process.replace(launch());
-        self.report_exit(unit);
-        true
-    }
-
-    fn report_exit(self, unit: &Unit) {
-        let (process, label) = (unit.process(), process_label(&unit.host, &unit.name));
-        let is_host = unit.launch.is_some();
-        self.world.spawn(async move {
-            match process.exited().await {
-                // A simulated server stops by itself, for example when its disk fails.
-                Exit::Returned(Err(error)) => {
-                    Sim { is_detail: false, ..self }
-                        .log(format!("{label} exited: {error}"), Effect::Known(true));
-                }
-                Exit::Returned(Ok(())) if is_host => {
-                    Sim { is_detail: true, ..self }.log(
-                        format!("{label} returned, which stops its tasks"),
-                        Effect::Known(true),
-                    );
-                }
-                Exit::Crashed(message) => self.fail(format!("{label} panicked: {message}")),
-                Exit::Unsupported(why) => self.fail(format!("{label}: {why}")),
-                Exit::Returned(Ok(())) | Exit::Killed | Exit::PowerLost => {}
-            }
-        });
-    }
-
-    /// Returns the explanation of a call that the simulator refused. It takes priority over the
-    /// error or panic that the refusal caused.
-    pub(crate) fn refused_call(self) -> Option<String> {
-        self.state().units.borrow().iter().find_map(|unit| match unit.process().exit()? {
-            Exit::Unsupported(why) => {
-                Some(format!("{}: {why}", process_label(&unit.host, &unit.name)))
-            }
-            _ => None,
-        })
+        let known = self.target_names();
+        let mut owners = state.restarted.borrow().clone();
+        owners.extend(state.variables.borrow().iter().map(|it| it.owner.clone()));
+        if let Some(name) = owners.iter().find(|name| !known.contains(*name)) {
+            self.fail(format!(
+                "`set_var` or `restart_on_error` names the unknown host or program {name:?}; expected one of {known:?}"
+            ));
+        }
     }
 }

@@ -13,11 +13,12 @@
 //! assert_eq!(run.to_string(), "power off zone a\nread: Some(\"hello\")\n");
 //! ```
 //!
-//! [`sim()`] configures the cluster and runs one seed or many. The test receives a [`Sim`], with
-//! which it starts [hosts](Sim::host) and injects faults. Your code reaches the simulated network
-//! through [`listen`], [`connect`] and [`Connector`], and uses tokio's tasks and timers as usual.
+//! [`sim()`] configures the cluster, and runs one seed, many seeds, or a [search](Builder::search)
+//! for the faults that break a test. The test receives a [`Sim`], with which it starts
+//! [hosts](Sim::host) and injects faults. Your code runs unchanged: `tokio::net`, name lookups,
+//! timers and `spawn_blocking` are simulated, also inside the crates that it uses.
 //!
-//! Build with `--cfg tokio_unstable`, which the simulator needs to seed tokio's scheduler.
+//! Build with `--cfg tokio_unstable`. The simulator needs tokio's task hooks to kill and pause hosts.
 //!
 //! | feature | adds |
 //! |---|---|
@@ -31,8 +32,10 @@
 
 mod builder;
 mod clients;
+mod directory;
 mod error;
 pub mod etcd;
+mod execution;
 mod faults;
 mod hosts;
 #[cfg(feature = "kubernetes")]
@@ -41,11 +44,15 @@ mod kubernetes;
 mod mesh;
 mod net;
 mod report;
+mod search;
 mod seeds;
 mod simulation;
+mod stuck;
+mod system;
 mod target;
 #[cfg(feature = "turmoil")]
 pub mod turmoil;
+mod unit;
 
 pub use builder::{Builder, sim};
 pub use error::{Error, Result};
@@ -64,6 +71,7 @@ pub use mesh::Mesh;
 pub use net::channel;
 pub use net::{Connector, Listener, Socket, connect, listen};
 pub use report::{Failure, Run};
+pub use search::{InvalidSchedule, Schedule, Search};
 pub use simulation::Sim;
 pub use target::{Target, zone};
 

@@ -1,11 +1,14 @@
 //! The result of a run: a short log for snapshots, or a failure report.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::io::{self, Write};
 use std::time::Duration;
 
+use harness_env::Lock;
 use harness_sim::{Digest, FaultId, FaultReport};
 
-use crate::Sim;
+use crate::{Schedule, Sim};
 
 /// The number of faults and notes in a failure report.
 const REPORTED_ENTRIES: usize = 40;
@@ -23,6 +26,13 @@ pub struct Run<T = ()> {
     /// What the test returned.
     pub value: T,
     pub(crate) transcript: Transcript,
+}
+
+impl<T> Run<T> {
+    /// Returns what the test used that is not simulated faithfully. Warnings are also printed.
+    pub fn warnings(&self) -> &[String] {
+        &self.transcript.warnings
+    }
 }
 
 impl<T> fmt::Display for Run<T> {
@@ -53,12 +63,19 @@ pub struct Failure {
     pub seed: u64,
     /// The reason.
     pub message: String,
-    details: String,
+    pub(crate) schedule: Box<Schedule>,
+    pub(crate) details: String,
 }
 
 impl Failure {
     pub(crate) fn new(seed: u64, message: String, transcript: &Transcript) -> Self {
-        Failure { seed, message, details: transcript.details.clone() }
+        Failure { seed, message, schedule: Box::default(), details: transcript.details() }
+    }
+
+    /// Returns the minimal schedule that a [search](crate::Builder::search) found. For other
+    /// failures, it has no faults.
+    pub fn schedule(&self) -> &Schedule {
+        &self.schedule
     }
 }
 
@@ -104,8 +121,11 @@ impl Entry {
 
 /// The texts that remain of a run.
 pub(crate) struct Transcript {
-    snapshot: String,
-    details: String,
+    pub snapshot: String,
+    /// The faults, notes and last log lines, with their times.
+    pub timeline: String,
+    pub warnings: Vec<String>,
+    replay: String,
     /// An assertion after the run, such as a snapshot, also needs the logs and the seed.
     pub prints_on_panic: bool,
 }
@@ -131,15 +151,32 @@ impl Transcript {
             details += "\nlast log lines (set RUST_LOG for more):\n";
             details.extend(logs.iter().map(|event| format!("{event}\n")));
         }
-        details += &format!("\nreplay with: {replay}");
-        Transcript { snapshot, details, prints_on_panic: false }
+        let warnings = state.warnings.take();
+        Transcript { snapshot, timeline: details, warnings, replay, prints_on_panic: false }
+    }
+
+    fn details(&self) -> String {
+        format!("{}\nreplay with: {}", self.timeline, self.replay)
     }
 }
 
 impl Drop for Transcript {
     fn drop(&mut self) {
         if self.prints_on_panic && std::thread::panicking() {
-            eprintln!("\n{}", self.details);
+            eprintln!("\n{}", self.details());
         }
+    }
+}
+
+/// Prints a line that the test harness shows even if the test passes or never ends.
+pub(crate) fn print_uncaptured(line: &str) {
+    _ = io::stderr().write_all(format!("{line}\n").as_bytes());
+}
+
+/// Prints each warning once, however many seeds cause it.
+pub(crate) fn print_warnings(warnings: &[String]) {
+    static PRINTED: Lock<BTreeSet<String>> = Lock::new(BTreeSet::new());
+    for warning in warnings.iter().filter(|it| PRINTED.lock().insert((*it).clone())) {
+        print_uncaptured(&format!("warning: {warning}"));
     }
 }

@@ -1,5 +1,6 @@
 //! Runs a test with one seed or many, and builds the command that replays a seed.
 
+use std::collections::BTreeMap;
 use std::env::{self, VarError};
 use std::num::NonZero;
 use std::str::FromStr;
@@ -28,7 +29,7 @@ impl Builder {
         &self,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Run<T>, Failure> {
-        let seed = number_from_env("ANATOMY_SEED").unwrap_or(self.seed);
+        let seed = self.first_seed();
         let mut run = self.execute(seed, replay_command()(seed), &test)?;
         run.transcript.prints_on_panic = true;
         Ok(run)
@@ -66,39 +67,67 @@ impl Builder {
         let (mut seeds, only) = (seeds.into_iter(), number_from_env("ANATOMY_SEED"));
         let first = only.or(seeds.next()).expect("a sweep needs at least one seed");
         let replay = replay_command();
-        let has_failed = AtomicBool::new(false);
-        let execute = |seed| {
-            let result = self.execute(seed, replay(seed), &test);
-            result.inspect_err(|_| has_failed.store(true, Ordering::Relaxed))
-        };
-        let others = seeds.take_while(|_| only.is_none() && !has_failed.load(Ordering::Relaxed));
-        let jobs = number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok());
-        let mut results = Vec::new();
-        run_parallel(
-            jobs.map_or(1, NonZero::get),
-            [first].into_iter().chain(others).enumerate(),
-            |(index, seed)| (index, execute(seed)),
-            |result| results.push(result),
-        );
-        results.sort_unstable_by_key(|(index, _)| *index);
-        let runs: Vec<_> =
-            results.into_iter().map(|(_, result)| result).collect::<Result<_, _>>()?;
+        let execute = |seed| self.execute(seed, replay(seed), &test);
+        let seeds = [first].into_iter().chain(seeds.take_while(|_| only.is_none()));
+        let runs: Vec<_> = run_until_failure(seeds, execute, Result::is_err)
+            .into_iter()
+            .collect::<Result<_, _>>()?;
         let difference = match execute(first) {
             Ok(again) if again.to_string() != runs[0].to_string() => "different notes".to_owned(),
             Ok(again) if again.digest != runs[0].digest => "different network traffic".to_owned(),
             Ok(_) => return Ok(runs),
             Err(failure) => format!("a failure ({})", failure.message),
         };
-        let message = format!(
-            "the test is not deterministic: a second run of this seed had {difference}. \
-             Look for state that outlives a run, such as a static, a file or a captured variable"
-        );
+        let message = not_deterministic(&difference, true);
         Err(Failure::new(first, message, &runs[0].transcript))
+    }
+
+    pub(crate) fn first_seed(&self) -> u64 {
+        let pinned = self.schedule.as_ref().and_then(|schedule| schedule.seed);
+        number_from_env("ANATOMY_SEED").or(pinned).unwrap_or(self.seed)
     }
 }
 
+/// Runs the items on threads. Returns their results in order, up to and including the first failure.
+pub(crate) fn run_until_failure<I: Send, R: Send>(
+    items: impl Iterator<Item = I> + Send,
+    run: impl Fn(I) -> R + Sync,
+    is_failure: fn(&R) -> bool,
+) -> Vec<R> {
+    let has_failed = AtomicBool::new(false);
+    let mut results = BTreeMap::new();
+    run_parallel(
+        jobs(),
+        items.take_while(|_| !has_failed.load(Ordering::Relaxed)).enumerate(),
+        |(index, item)| {
+            let result = run(item);
+            has_failed.fetch_or(is_failure(&result), Ordering::Relaxed);
+            (index, result)
+        },
+        |(index, result)| _ = results.insert(index, result),
+    );
+    let count = results.values().position(is_failure).map_or(usize::MAX, |index| index + 1);
+    results.into_values().take(count).collect()
+}
+
+pub(crate) fn jobs() -> usize {
+    number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok()).map_or(1, NonZero::get)
+}
+
+pub(crate) fn not_deterministic(difference: &str, shares_memory: bool) -> String {
+    let mut text = format!(
+        "the test is not deterministic: a second run of this seed had {difference}. Look for:"
+    );
+    if shares_memory {
+        text += "\n  - a static or a captured variable. Even an immutable lazy static, such as a `LazyLock<Regex>`, \
+                 changes `HashMap` order in the run that initialises it; initialise it first, or use `search`";
+    }
+    text + "\n  - a file that outlives a run, or a path or process ID in a message\
+            \n  - TLS through aws-lc, rustls's default provider, which ignores the seed; use ring instead"
+}
+
 #[track_caller]
-fn or_panic<T>(result: Result<T, Failure>) -> T {
+pub(crate) fn or_panic<T>(result: Result<T, Failure>) -> T {
     match result {
         Ok(value) => value,
         Err(failure) => panic!("{failure}"),
@@ -121,16 +150,26 @@ pub fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) ->
     }
 }
 
-/// Must be called on the test's own thread, which has the test's name.
 fn replay_command() -> impl Fn(u64) -> String {
+    let command = test_command();
+    move |seed| format!("ANATOMY_SEED={seed} {command}")
+}
+
+/// The test harness names each test's thread after the test.
+pub(crate) fn test_name() -> Option<String> {
+    thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// Returns the command that runs the calling test.
+pub(crate) fn test_command() -> String {
     let mut command = "cargo test".to_owned();
     if let Ok(package) = env::var("CARGO_PKG_NAME") {
         command += &format!(" -p {package}");
     }
-    if let Some(test) = thread::current().name().filter(|name| *name != "main") {
+    if let Some(test) = test_name() {
         command += &format!(" -- --exact {test}{}", ignored_flag());
     }
-    move |seed| format!("ANATOMY_SEED={seed} {command}")
+    command
 }
 
 /// Returns the flag without which a replay command would skip an `#[ignore]` test, if such tests are running.

@@ -9,16 +9,28 @@ use std::fmt::Debug;
 use std::future::pending;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::{Event, Process, World};
 use tokio::sync::{Notify, oneshot};
+use tokio::time::{sleep, timeout};
 
-use crate::faults::Lasting;
-use crate::hosts::{TEST_HOST, Unit};
+use crate::directory::Directory;
+use crate::faults::{Lasting, RequestWaiter};
+use crate::hosts::TEST_HOST;
 use crate::report::{Effect, Entry};
-use crate::{Builder, Result};
+use crate::search::Injector;
+use crate::system::{Assignment, SimSystem};
+use crate::unit::{Mount, Unit};
+use crate::{Builder, Etcd, Result};
+
+/// The number of the user's log events that a run keeps.
+const KEPT_EVENTS: usize = 200_000;
+/// A run keeps this many different warnings.
+const WARNINGS_MAX: usize = 20;
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 thread_local! {
     static STATE: RefCell<Option<Rc<State>>> = const { RefCell::new(None) };
@@ -31,6 +43,22 @@ pub(crate) struct State {
     pub hosts: RefCell<Vec<String>>,
     pub spare_hosts: RefCell<std::ops::Range<usize>>,
     pub units: RefCell<Vec<Rc<Unit>>>,
+    /// The unit of each process that has ever run, by process ID.
+    pub processes: RefCell<BTreeMap<usize, Rc<Unit>>>,
+    /// Owns the test's sockets.
+    pub test_process: OnceCell<Process>,
+    /// The current members.
+    pub etcd: RefCell<Option<Etcd>>,
+    pub directory: Arc<Directory>,
+    /// The mounts of all pods so far.
+    pub mounts: Rc<RefCell<Vec<Mount>>>,
+    pub variables: RefCell<Vec<Assignment>>,
+    /// The names that were passed to [`Sim::restart_on_error`].
+    pub restarted: RefCell<Vec<String>>,
+    pub warnings: RefCell<Vec<String>>,
+    /// Set if a schedule replaces random chaos.
+    pub injector: Option<Rc<Injector>>,
+    pub request_waiters: RefCell<Vec<RequestWaiter>>,
     /// The names that are not hosts: `etcd`, `mesh` and Services.
     pub names: RefCell<BTreeMap<String, Vec<IpAddr>>>,
     /// The number of name lookups by each address, which keys their random order.
@@ -84,18 +112,63 @@ impl Sim {
         self.log(format!("{label}: {value:?}"), Effect::Known(true));
     }
 
-    /// Returns the `tracing` events at INFO and above so far, in order: all from the simulated
-    /// servers, and the last 1,000 from your code.
+    /// Returns the `tracing` events at INFO and above so far, from the simulated servers and your code.
+    ///
+    /// # Panics
+    /// If your code has logged more than 200,000 events, because the list would be incomplete.
+    #[track_caller]
     pub fn events(self) -> Vec<Event> {
+        assert!(
+            !self.world.has_dropped_logs(),
+            "the run has logged more than {KEPT_EVENTS} events, and has not kept them all"
+        );
         self.world.events()
     }
 
-    pub(crate) fn enter(world: World, config: Builder) -> Sim {
+    /// Calls `check` every 250 ms until it succeeds, and returns its value.
+    ///
+    /// `check` has to return an error rather than assert, because any panic fails the test.
+    ///
+    /// # Errors
+    /// The last attempt's error, once `limit` has passed.
+    pub async fn eventually<T>(
+        self,
+        limit: Duration,
+        mut check: impl AsyncFnMut() -> Result<T>,
+    ) -> Result<T> {
+        let mut last_error = "the check did not return".into();
+        let attempts = async {
+            loop {
+                match check().await {
+                    Ok(value) => return value,
+                    Err(error) => last_error = error,
+                }
+                sleep(RETRY_INTERVAL).await;
+            }
+        };
+        let result = timeout(limit, attempts).await;
+        result.map_err(|_| {
+            crate::Error::context(last_error, format!("still failing after {limit:?}"))
+        })
+    }
+
+    pub(crate) fn enter(world: World, config: Builder, directory: Arc<Directory>) -> Sim {
+        world.keep_logs(KEPT_EVENTS);
         STATE.set(Some(Rc::new(State {
             world,
             hosts: RefCell::new(config.machines().iter().map(|it| it.name().to_owned()).collect()),
             spare_hosts: RefCell::new(0..config.max_hosts),
+            etcd: config.etcd.clone().into(),
+            injector: config.schedule.clone().map(|schedule| Rc::new(Injector::new(schedule))),
             config,
+            directory,
+            processes: RefCell::default(),
+            test_process: OnceCell::new(),
+            mounts: Rc::default(),
+            variables: RefCell::default(),
+            restarted: RefCell::default(),
+            warnings: RefCell::default(),
+            request_waiters: RefCell::default(),
             units: RefCell::default(),
             names: RefCell::default(),
             lookups: RefCell::default(),
@@ -127,10 +200,13 @@ impl Sim {
 
     pub(crate) async fn start_cluster(self) -> Result {
         let (sender, env) = oneshot::channel();
-        self.world.start(TEST_HOST, TEST_HOST, async |env| {
+        let process = self.world.start(TEST_HOST, TEST_HOST, async |env| {
             _ = sender.send(env);
             pending().await
         });
+        self.world.set_system(SimSystem::new(self, process.id));
+        self.apply_variations(&process);
+        _ = self.state().test_process.set(process);
         let env = env.await?;
         self.state().envs.borrow_mut().insert(None, env);
         self.start_etcd().await?;
@@ -147,6 +223,21 @@ impl Sim {
         let mut entries = state.entries.borrow_mut();
         entries.push(Entry { at: self.elapsed(), text, effect, is_detail: self.is_detail });
         entries.len() - 1
+    }
+
+    /// Adds an entry that only failure reports show.
+    pub(crate) fn log_detail(self, text: String) {
+        Sim { is_detail: true, ..self }.log(text, Effect::Known(true));
+    }
+
+    /// Reports something that the simulation does not model.
+    pub(crate) fn warn(self, message: String) {
+        let state = self.state();
+        let mut warnings = state.warnings.borrow_mut();
+        if warnings.len() < WARNINGS_MAX && !warnings.contains(&message) {
+            self.log_detail(format!("warning: {message}"));
+            warnings.push(message);
+        }
     }
 
     /// Ends the run. Only the first failure is reported, because later ones usually follow from it.

@@ -5,18 +5,19 @@ use std::fmt;
 use std::rc::Rc;
 
 use crate::Sim;
-use crate::hosts::Unit;
+use crate::unit::Unit;
 
 /// What a fault applies to. It converts from:
 ///
 /// - a host name, such as `"etcd-2"`, `"node-1"`, `"control-plane"` or one of your own;
 /// - a program name, which selects all its replicas: `"etcd"`, `"kube-apiserver"`,
 ///   `"kube-controller-manager"`, `"kube-scheduler"`, `"kubelet"`, `"mesh"` or a Service;
+/// - one [pod](Sim::pods), or the name of an image or workload that runs your code;
 /// - a [`zone`], or the [etcd leader](crate::etcd::Etcdctl::leader);
 /// - an array or `Vec` of these.
 ///
-/// Killing, restarting or pausing a program affects only that program. All other faults affect the
-/// hosts that it runs on.
+/// Killing, restarting or pausing a program affects only that program. So does a network fault on pods.
+/// All other faults affect the hosts that it runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     parts: Vec<Part>,
@@ -28,6 +29,7 @@ enum Part {
     Name(String),
     Zone(String),
     Replica { host: String, name: String },
+    Pod(String),
 }
 
 /// Selects every host in an availability zone.
@@ -41,31 +43,31 @@ impl Target {
         Target { label: label.to_owned(), ..self }
     }
 
-    /// Returns the part of this target that is on `host`.
-    pub(crate) fn on(&self, sim: Sim, host: &str) -> Target {
-        if self.covers_host(sim, host) {
-            return host.into();
-        }
-        let units = sim.units_of(self).into_iter().filter(|unit| unit.host == host);
-        let replica = |name: String| Target {
-            label: crate::hosts::process_label(host, &name),
-            parts: vec![Part::Replica { host: host.to_owned(), name }],
+    /// Selects one program on one host, or one pod.
+    pub(crate) fn of(unit: &Unit) -> Target {
+        let part = match &unit.pod {
+            Some(pod) => Part::Pod(pod.name.clone()),
+            None => Part::Replica { host: unit.host.clone(), name: unit.name.clone() },
         };
-        let names = BTreeSet::from_iter(units.map(|unit| unit.name.clone()));
-        Vec::from_iter(names.into_iter().map(replica)).into()
+        Target { parts: vec![part], label: unit.label() }
     }
 
-    fn covers_host(&self, sim: Sim, host: &str) -> bool {
+    pub(crate) fn covers(&self, sim: Sim, unit: &Unit) -> bool {
+        self.names_unit(sim, unit) || self.covers_host(sim, &unit.host)
+    }
+
+    pub(crate) fn covers_host(&self, sim: Sim, host: &str) -> bool {
         self.parts.iter().any(|part| match part {
             Part::Name(name) => name == host,
             Part::Zone(zone) => *zone == sim.world.zone(host),
-            Part::Replica { .. } => false,
+            Part::Replica { .. } | Part::Pod(_) => false,
         })
     }
 
-    fn names_unit(&self, unit: &Unit) -> bool {
+    fn names_unit(&self, sim: Sim, unit: &Unit) -> bool {
         self.parts.iter().any(|part| match part {
-            Part::Name(name) => *name == unit.name,
+            Part::Name(name) => unit.has_name(sim, name),
+            Part::Pod(name) => unit.pod.as_ref().is_some_and(|pod| pod.name == *name),
             Part::Zone(_) => false,
             Part::Replica { host, name } => *host == unit.host && *name == unit.name,
         })
@@ -123,6 +125,21 @@ impl Sim {
         self.hosts_of(&self.checked(target))
     }
 
+    /// Returns the names of the running pods that `target` selects. Each name is a target itself.
+    ///
+    /// These names depend on the seed. `"web#2"`, the second pod that `web` has started, does not.
+    #[track_caller]
+    pub fn pods(self, target: impl Into<Target>) -> Vec<String> {
+        let units = self.units_of(&self.checked(target));
+        let pods =
+            units.iter().filter(|unit| unit.process().is_alive()).filter_map(|it| it.pod.as_ref());
+        BTreeSet::from_iter(pods.map(|pod| pod.name.clone())).into_iter().collect()
+    }
+
+    pub(crate) fn all_hosts(self) -> Target {
+        Target::from(self.state().hosts.borrow().clone()).labelled("all hosts")
+    }
+
     /// Panics if the target is empty or has an unknown name.
     #[track_caller]
     pub(crate) fn checked(self, target: impl Into<Target>) -> Target {
@@ -132,7 +149,7 @@ impl Sim {
             let (what, name, known) = match part {
                 Part::Name(name) => ("host or program", name, self.target_names()),
                 Part::Zone(name) => ("zone", name, self.zones()),
-                Part::Replica { .. } => continue,
+                Part::Replica { .. } | Part::Pod(_) => continue,
             };
             assert!(known.contains(name), "unknown {what} {name:?}; expected one of {known:?}");
         }
@@ -142,9 +159,9 @@ impl Sim {
     pub(crate) fn target_names(self) -> BTreeSet<String> {
         let state = self.state();
         let mut names = BTreeSet::from_iter(state.hosts.borrow().clone());
-        names.extend(state.units.borrow().iter().map(|unit| unit.name.clone()));
+        names.extend(state.processes.borrow().values().flat_map(|unit| unit.names()).cloned());
         #[cfg(feature = "kubernetes")]
-        names.extend(state.kubernetes.services());
+        names.extend(state.kubernetes.target_names());
         names
     }
 
@@ -163,7 +180,7 @@ impl Sim {
 
     pub(crate) fn units_of(self, target: &Target) -> Vec<Rc<Unit>> {
         let mut units = self.state().units.borrow().clone();
-        units.retain(|unit| target.names_unit(unit) || target.covers_host(self, &unit.host));
+        units.retain(|unit| target.covers(self, unit));
         units
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::members::{Member, STATUS_TIMEOUT, connect};
+use super::members::{CLIENT_PORT, Member, STATUS_TIMEOUT, connect};
 use super::proto::{PutRequest, RangeRequest};
-use super::{Client, Etcd};
-use crate::{Result, Sim, Target};
+use super::{Client, Code};
+use crate::{Error, Result, Sim, Target};
 
 /// Longer than a member's own timeout of 7 s, so that the member's error is reported.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,10 +21,15 @@ const STATUS_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// It finds a responsive member and retries for 15 s, so a leader election does not cause an error.
 pub struct Etcdctl {
     pub(super) sim: Sim,
-    pub(super) etcd: Etcd,
 }
 
 impl Etcdctl {
+    /// Returns the members' client URLs, such as `http://etcd-1:2379`, for your own etcd client.
+    pub fn urls(&self) -> Vec<String> {
+        let hosts = self.sim.etcd_config().hosts();
+        hosts.iter().map(|(host, _)| format!("http://{host}:{CLIENT_PORT}")).collect()
+    }
+
     /// Writes a key.
     ///
     /// # Errors
@@ -33,7 +38,7 @@ impl Etcdctl {
         let (key, value) = (key.to_owned().into(), value.to_owned().into());
         let request = &PutRequest { key, value, ..Default::default() };
         self.retry(|member| async move {
-            Ok(self.connect(&member).put(request.clone()).await.map(drop)?)
+            self.connect(&member).put(request.clone()).await.map(drop).map_err(failed)
         })
         .await
     }
@@ -45,7 +50,9 @@ impl Etcdctl {
     pub async fn get(&self, key: &str) -> Result<Option<String>> {
         let request = &RangeRequest { key: key.to_owned().into(), ..Default::default() };
         let response = self
-            .retry(|member| async move { Ok(self.connect(&member).range(request.clone()).await?) })
+            .retry(|member| async move {
+                self.connect(&member).range(request.clone()).await.map_err(failed)
+            })
             .await?;
         Ok(response.kvs.first().map(|pair| String::from_utf8(pair.value.to_vec())).transpose()?)
     }
@@ -58,33 +65,34 @@ impl Etcdctl {
     /// # Errors
     /// No leader responds.
     pub async fn leader(&self) -> Result<Target> {
-        let index = self.retry(|member| async move {
+        let host = self.retry(|member| async move {
             if member.is_leader {
-                Ok(member.index)
+                Ok(member.host)
             } else {
-                Err("etcd has no reachable leader".into())
+                Err(unavailable("etcd has no reachable leader"))
             }
         });
-        Ok(Target::from(&self.etcd.hosts()[index.await?].0).labelled("the etcd leader"))
+        Ok(Target::from(host.await?).labelled("the etcd leader"))
     }
 
-    fn connect(&self, member: &Member) -> Client {
-        connect(&self.sim.env(), vec![self.etcd.endpoints(self.sim.world)[member.index]])
+    pub(super) fn connect(&self, member: &Member) -> Client {
+        connect(&self.sim.env(), vec![(self.sim.world.ip(&member.host), CLIENT_PORT).into()])
     }
 
-    async fn retry<T, F: Future<Output = Result<T>>>(
+    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(
         &self,
         attempt: impl Fn(Member) -> F,
     ) -> Result<T> {
         let (env, deadline) = (self.sim.env(), Instant::now() + RETRY_PERIOD);
         let mut limit = STATUS_TIMEOUT;
         loop {
-            let result =
-                match self.etcd.responsive(&env, self.sim.world, limit).await.into_iter().next() {
-                    Some(member) => timeout(REQUEST_TIMEOUT, attempt(member)).await.ok(),
-                    None => None,
-                };
-            let result = result.unwrap_or_else(|| Err("no response from etcd".into()));
+            let etcd = self.sim.etcd_config();
+            let result = match etcd.responsive(&env, self.sim.world, limit).await.into_iter().next()
+            {
+                Some(member) => timeout(REQUEST_TIMEOUT, attempt(member)).await.ok(),
+                None => None,
+            };
+            let result = result.unwrap_or_else(|| Err(unavailable("no response from etcd")));
             if result.is_ok() || Instant::now() >= deadline {
                 return result;
             }
@@ -92,4 +100,12 @@ impl Etcdctl {
             sleep(RETRY_INTERVAL).await;
         }
     }
+}
+
+pub(super) fn failed(error: mini_etcd::client::Error) -> Error {
+    Error::from(&error).with_grpc_code(error.code().unwrap_or(Code::Unavailable))
+}
+
+pub(super) fn unavailable(message: &str) -> Error {
+    Error::from(message).with_grpc_code(Code::Unavailable)
 }

@@ -9,13 +9,14 @@ use harness_env::Env;
 use harness_env::host::BoxFuture;
 use harness_sim::{MachineSpec, Process, World};
 use mini_etcd::client::{self, Client, Generation};
+use mini_etcd::server::InitialState;
 use mini_etcd::{Profile, server};
 use tokio::time::timeout;
 
 use crate::error::parse_version;
 
-const CLIENT_PORT: u16 = 2379;
-const PEER_PORT: u16 = 2380;
+pub(super) const CLIENT_PORT: u16 = 2379;
+pub(super) const PEER_PORT: u16 = 2380;
 /// The first timeout of a status request. It is short because dead members use all of it.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -23,7 +24,10 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Etcd {
+    /// The highest member number so far.
     members: usize,
+    removed: Vec<String>,
+    initial_state: InitialState,
     zones: usize,
     profile: Profile,
     pub(crate) generation: Generation,
@@ -37,7 +41,14 @@ impl Etcd {
     #[track_caller]
     pub fn members(members: usize) -> Self {
         assert!(members > 0, "etcd needs at least one member");
-        Etcd { members, zones: 1, profile: Profile::V3_4, generation: Generation::Grpc127 }
+        Etcd {
+            members,
+            removed: Vec::new(),
+            initial_state: InitialState::New,
+            zones: 1,
+            profile: Profile::V3_4,
+            generation: Generation::Grpc127,
+        }
     }
 
     /// Spreads the members over the zones `a`, `b`, and so on, in turn. With three zones, `etcd-1`
@@ -71,6 +82,16 @@ impl Etcd {
         Etcd { generation: parse_version(generation), ..self }
     }
 
+    /// Returns the cluster with one more member, which joins the running ones.
+    pub(super) fn grown(self) -> Self {
+        Etcd { members: self.members + 1, initial_state: InitialState::Existing, ..self }
+    }
+
+    pub(super) fn without(mut self, host: &str) -> Self {
+        self.removed.push(host.to_owned());
+        self
+    }
+
     /// Returns each member's host and zone.
     #[doc(hidden)]
     pub fn hosts(&self) -> Vec<(String, String)> {
@@ -78,6 +99,7 @@ impl Etcd {
         (1..=self.members)
             .zip(zones)
             .map(|(number, zone)| (format!("etcd-{number}"), zone.into()))
+            .filter(|(host, _)| !self.removed.contains(host))
             .collect()
     }
 
@@ -120,6 +142,7 @@ impl Etcd {
             (*ip, PEER_PORT).into(),
             self.profile,
         );
+        config.initial_state = self.initial_state;
         config.initial_cluster =
             members.iter().map(|(ip, name)| (name.clone(), (*ip, PEER_PORT).into())).collect();
         move |env| {
@@ -140,6 +163,7 @@ impl Etcd {
             let is_leader = status.leader == status.header?.member_id;
             Some(Member {
                 index,
+                host: self.hosts().swap_remove(index).0,
                 is_leader,
                 knows_leader: status.leader != 0,
                 term: status.raft_term,
@@ -151,9 +175,10 @@ impl Etcd {
 }
 
 pub(super) struct Member {
-    pub index: usize,
+    index: usize,
+    pub host: String,
     pub is_leader: bool,
-    knows_leader: bool,
+    pub knows_leader: bool,
     term: u64,
 }
 

@@ -1,16 +1,17 @@
 //! The simulated etcd cluster and its clients.
 //!
-//! The members speak etcd's gRPC API on port 2379, so any etcd client works. Connect to one member,
-//! such as `etcd-1:2379`, or to `etcd:2379` for any member that accepts the connection.
+//! The members speak etcd's gRPC API on port 2379, so any etcd client works. Give it
+//! [`Etcdctl::urls`]. The name `etcd-1` resolves to the first member, and `etcd` to all of them.
 
 mod etcdctl;
 mod members;
+mod membership;
 
 /// The requests and responses of etcd's API.
 pub use anatomy_proto::etcdserverpb as proto;
 pub use etcdctl::Etcdctl;
 pub use members::Etcd;
-pub use mini_etcd::client::Client;
+pub use mini_etcd::client::{Client, Code};
 
 use crate::{Env, Result, Sim};
 
@@ -37,14 +38,15 @@ impl Sim {
     /// If the simulation has no etcd.
     #[track_caller]
     pub fn etcd(self) -> Etcdctl {
-        Etcdctl { sim: self, etcd: self.etcd_config() }
+        _ = self.etcd_config();
+        Etcdctl { sim: self }
     }
 
     #[track_caller]
     pub(crate) fn etcd_config(self) -> Etcd {
         self.state()
-            .config
             .etcd
+            .borrow()
             .clone()
             .expect("this simulation has no etcd; add `.etcd(Etcd::members(3))`")
     }

@@ -8,10 +8,12 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{AbortHandle, abortable};
 use harness_env::Rng;
+use harness_sim::io_events::IoEvent;
 use send_wrapper::SendWrapper;
-use tokio::time::sleep;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
 
-use super::Lasting;
+use super::{Lasting, Request, Undo, Victim};
 use crate::report::Effect;
 use crate::{ActiveFault, Sim, Target};
 
@@ -30,7 +32,7 @@ pub enum Chaos {
     Pause,
     /// Cuts a host's power.
     PowerLoss,
-    /// Isolates a host.
+    /// Isolates a host or pod.
     Partition,
     /// Delays a host's packets by up to 1 s.
     Latency,
@@ -40,10 +42,13 @@ pub enum Chaos {
     ClockSkew,
     /// Delays a host's disk operations by up to 1 s.
     SlowDisk,
+    /// Lets a request arrive but loses its reply, and resets the connection when the fault ends.
+    /// The target can be the client or the server.
+    LostReply,
 }
 
 impl Chaos {
-    /// Every kind.
+    /// Every kind except [`Chaos::LostReply`].
     pub const ALL: &[Chaos] = &[
         Chaos::Kill,
         Chaos::Pause,
@@ -54,38 +59,13 @@ impl Chaos {
         Chaos::ClockSkew,
         Chaos::SlowDisk,
     ];
-
-    /// Injects the fault into the part of `target` that is on `host`.
-    fn inject(self, sim: Sim, target: &Target, host: String, rng: &mut Rng) -> Undo {
-        let programs = target.on(sim, &host);
-        let all = Target::from(sim.state().hosts.borrow().clone()).labelled("all hosts");
-        let delay = Duration::from_millis(1 + rng.below(1000));
-        let fault = match self {
-            Chaos::Kill => {
-                sim.kill(&programs);
-                return Box::new(move || sim.start_killed(&programs));
-            }
-            Chaos::Pause => {
-                sim.pause(&programs);
-                return Box::new(move || sim.resume(programs));
-            }
-            Chaos::PowerLoss => {
-                sim.power_off(&host);
-                return Box::new(move || sim.power_on(host));
-            }
-            Chaos::Partition => sim.isolate(host),
-            Chaos::Latency => sim.latency(host, all, delay),
-            Chaos::PacketLoss => sim.packet_loss(host, all, (1 + rng.below(50)) as f64 / 100.0),
-            Chaos::ClockSkew => {
-                sim.clock_skew(host, (rng.below(60_001) as f64 - 30_000.0) / 1000.0)
-            }
-            Chaos::SlowDisk => sim.slow_disk(host, delay),
-        };
-        Box::new(move || fault.end())
-    }
 }
 
-type Undo = Box<dyn FnOnce()>;
+/// Chaos that is waiting for a request, to lose its reply.
+pub(crate) struct RequestWaiter {
+    programs: Target,
+    sender: oneshot::Sender<Request>,
+}
 
 pub(crate) struct Running {
     task: AbortHandle,
@@ -101,10 +81,13 @@ impl Running {
 
 /// # Random faults
 impl Sim {
-    /// Injects random faults in the background, one at a time, each on one host of `target`.
+    /// Injects random faults in the background, one at a time, each on one host or pod of `target`.
     ///
     /// A fault lasts up to 45 s, and the next one follows 1 to 10 s later. Call this method again
     /// to let faults overlap. The individual faults appear in a failure report, but not in snapshots.
+    ///
+    /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
+    /// is ended, and the search chooses the faults.
     ///
     /// # Panics
     /// If `kinds` is empty.
@@ -113,26 +96,67 @@ impl Sim {
         assert!(!kinds.is_empty(), "chaos needs at least one kind of fault");
         let (target, kinds) = (self.checked(target), kinds.to_vec());
         let entry = self.log(format!("chaos on {target}"), Effect::Known(false));
+        if self.state().injector.is_some() {
+            self.open_window(entry, target, kinds);
+            return self.activate(entry, Lasting::Scheduled);
+        }
         let calls = self.state().chaos_calls.get();
         self.state().chaos_calls.set(calls + 1);
         let mut rng = self.world.rng(&format!("chaos {calls}"));
-        let sim = Sim { is_detail: true, ..self };
         let current: Rc<Cell<Option<Undo>>> = Rc::default();
         let undo = current.clone();
         let (inject_forever, task) = abortable(async move {
             loop {
                 sleep(rng.duration(GAP)).await;
-                let hosts = sim.hosts_of(&target);
-                let Some((host, kind)) = rng.pick(&hosts).zip(rng.pick(&kinds)) else { continue };
-                undo.set(Some(kind.inject(sim, &target, host.clone(), &mut rng)));
-                sim.state().entries.borrow_mut()[entry].effect = Effect::Known(true);
+                let Some(injected) = self.inject_random(&target, &kinds, &mut rng).await else {
+                    continue;
+                };
+                undo.set(Some(injected));
+                self.mark_effective(entry);
                 let length = if rng.chance(0.5) { SHORT } else { LONG };
                 sleep(rng.duration(length)).await;
                 undo.take().into_iter().for_each(|undo| undo());
             }
         });
         self.world.spawn(SendWrapper::new(inject_forever.map(|_: Result<(), _>| ())));
-        self.state().faults.borrow_mut().insert(entry, Lasting::Chaos(Running { task, current }));
-        ActiveFault { sim: self, entry }
+        self.activate(entry, Lasting::Chaos(Running { task, current }))
+    }
+
+    async fn inject_random(self, target: &Target, kinds: &[Chaos], rng: &mut Rng) -> Option<Undo> {
+        let hosts = self.hosts_of(target);
+        let (host, &kind) = rng.pick(&hosts).zip(rng.pick(kinds))?;
+        let victims = Victim::all_on(self, target, host);
+        let victim = if victims.len() > 1 && victims.iter().any(|it| it.is_pod) {
+            rng.pick(&victims)?.clone()
+        } else {
+            // The selected programs of one host fail together.
+            let programs = Vec::from_iter(victims.iter().map(|it| &it.programs)).into();
+            Victim { programs, ..victims.first()?.clone() }
+        };
+        let request = match kind {
+            Chaos::LostReply => Some(self.next_request(victim.programs.clone()).await?),
+            _ => None,
+        };
+        Some(victim.inject(self, kind, request, |bound| rng.below(bound)))
+    }
+
+    async fn next_request(self, programs: Target) -> Option<Request> {
+        let (sender, request) = oneshot::channel();
+        self.state().request_waiters.borrow_mut().push(RequestWaiter { programs, sender });
+        self.world.on_io(|event| _ = Sim::current().inspect(|sim| sim.offer_request(&event)));
+        timeout(GAP.end, request).await.ok()?.ok()
+    }
+
+    fn offer_request(self, event: &IoEvent) {
+        let state = self.state();
+        let mut waiters = state.request_waiters.borrow_mut();
+        waiters.retain(|waiter| !waiter.sender.is_closed());
+        if let Some(index) = waiters
+            .iter()
+            .position(|it| Victim::of_process(self, &it.programs, event.process).is_some())
+            && let Some(request) = Request::of(self, event)
+        {
+            _ = waiters.remove(index).sender.send(request);
+        }
     }
 }

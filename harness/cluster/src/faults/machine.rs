@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use harness_sim::Fault;
 
+use super::places::Scoped;
 use crate::{ActiveFault, Sim, Target};
 
 /// # Clock and disk faults
@@ -50,7 +51,7 @@ impl Sim {
         fault: impl Fn(String) -> Fault + 'static,
     ) -> ActiveFault {
         self.begin(format!("{name} on {target}"), move || {
-            self.hosts_of(&target).into_iter().map(&fault).collect()
+            self.hosts_of(&target).into_iter().map(&fault).map(Scoped::from).collect()
         })
     }
 }

@@ -3,15 +3,20 @@
 mod chaos;
 mod machine;
 mod network;
+mod places;
 mod process;
+mod victim;
 
 use std::collections::BTreeMap;
 
 pub use chaos::Chaos;
-use harness_sim::{Fault, FaultId};
+pub(crate) use chaos::RequestWaiter;
+use harness_sim::FaultId;
+use places::{Key, Scoped};
+pub(crate) use victim::{Request, Undo, Victim};
 
-use crate::Sim;
 use crate::report::Effect;
+use crate::{Sim, Target};
 
 /// A fault that lasts until [`end`](Self::end) or [`Sim::heal`]. Dropping the handle does not end it.
 #[derive(Clone, Copy)]
@@ -37,6 +42,8 @@ impl ActiveFault {
                 begun.into_values().for_each(|id| self.sim.world.end(id))
             }
             Lasting::Chaos(chaos) => chaos.stop(),
+            Lasting::Scheduled => self.sim.close_window(self.entry),
+            Lasting::Dns(_) => {}
         }
         true
     }
@@ -44,12 +51,14 @@ impl ActiveFault {
 
 pub(crate) enum Lasting {
     Simulated {
-        /// Returns the simulator's faults for the hosts that exist now.
-        expand: Box<dyn Fn() -> Vec<Fault>>,
-        /// By [`Fault::targets`].
-        begun: BTreeMap<Vec<String>, FaultId>,
+        /// Returns the simulator's faults for the hosts and pods that exist now.
+        expand: Box<dyn Fn() -> Vec<Scoped>>,
+        begun: BTreeMap<Key, FaultId>,
     },
     Chaos(chaos::Running),
+    /// Chaos whose faults come from a schedule.
+    Scheduled,
+    Dns(Target),
 }
 
 impl Sim {
@@ -63,24 +72,51 @@ impl Sim {
         self.log("heal all faults".to_owned(), Effect::Known(ended > 0 || has_recovered));
     }
 
-    fn begin(self, text: String, expand: impl Fn() -> Vec<Fault> + 'static) -> ActiveFault {
+    fn begin(self, text: String, expand: impl Fn() -> Vec<Scoped> + 'static) -> ActiveFault {
         let entry = self.log(text, Effect::Counted(Vec::new()));
         let fault = Lasting::Simulated { expand: Box::new(expand), begun: BTreeMap::new() };
-        self.state().faults.borrow_mut().insert(entry, fault);
+        let active = self.activate(entry, fault);
         self.apply_faults();
+        active
+    }
+
+    fn activate(self, entry: usize, fault: Lasting) -> ActiveFault {
+        self.state().faults.borrow_mut().insert(entry, fault);
         ActiveFault { sim: self, entry }
     }
 
-    /// Extends the active faults to all hosts that they select, so that a new host cannot bypass them.
+    pub(crate) fn mark_effective(self, entry: usize) {
+        self.state().entries.borrow_mut()[entry].effect = Effect::Known(true);
+    }
+
+    /// Extends the active faults to everything that they select, so that a new host or pod cannot bypass them.
     pub(crate) fn apply_faults(self) {
         let state = self.state();
         for (entry, fault) in state.faults.borrow_mut().iter_mut() {
             let Lasting::Simulated { expand, begun } = fault else { continue };
-            for fault in expand() {
-                begun.entry(fault.targets()).or_insert_with(|| self.world.begin(fault));
+            let mut outdated = std::mem::take(begun);
+            for scoped in expand() {
+                let key = scoped.key();
+                let id = outdated.remove(&key).unwrap_or_else(|| self.begin_scoped(*entry, scoped));
+                begun.insert(key, id);
             }
-            state.entries.borrow_mut()[*entry].effect =
-                Effect::Counted(begun.values().copied().collect());
+            // An outdated path would cut a new pod off from its own side. A host keeps its fault.
+            for (key, id) in outdated {
+                if key.is_path() {
+                    self.world.end(id);
+                } else {
+                    begun.insert(key, id);
+                }
+            }
         }
+    }
+
+    fn begin_scoped(self, entry: usize, scoped: Scoped) -> FaultId {
+        let scope = scoped.scope();
+        let id = self.world.begin_within(scoped.fault, scope);
+        if let Effect::Counted(ids) = &mut self.state().entries.borrow_mut()[entry].effect {
+            ids.push(id);
+        }
+        id
     }
 }

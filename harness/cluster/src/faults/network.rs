@@ -1,10 +1,14 @@
-//! Partitions, latency and packet loss.
+//! Partitions, latency, packet loss, resets and DNS failures.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use harness_sim::{Fault, Link, Side};
 
+use super::Lasting;
+use super::places::{Path, Scoped};
+use crate::report::Effect;
+use crate::unit::Unit;
 use crate::{ActiveFault, Sim, Target};
 
 /// # Network faults
@@ -25,19 +29,17 @@ impl Sim {
         let (from, to) = (self.checked(from), self.checked(to));
         self.begin(format!("one-way partition from {from} to {to}"), move || {
             let fault = |from, to| Fault::Partition { from, to, both_ways: false };
-            faults(pairs(&self.hosts_of(&from), &self.hosts_of(&to)), fault)
+            faults(Path::between(&self.places(&from), &self.places(&to)), fault)
         })
     }
 
-    /// Partitions `target` from all other hosts, including the test's own.
+    /// Partitions `target` from all other hosts and pods, including the test's own host. An isolated
+    /// pod also fails its kubelet's probes.
     #[track_caller]
     pub fn isolate(self, target: impl Into<Target>) -> ActiveFault {
         let target = self.checked(target);
         self.begin(format!("isolation of {target}"), move || {
-            let (inside, mut outside) =
-                (self.hosts_of(&target), self.state().hosts.borrow().clone());
-            outside.retain(|host| !inside.contains(host));
-            faults(pairs(&inside, &outside), partition)
+            faults(Path::between(&self.places(&target), &self.places_outside(&target)), partition)
         })
     }
 
@@ -69,6 +71,43 @@ impl Sim {
         self.between(text, a, b, move |from, to| Fault::Loss { from, to, rate })
     }
 
+    /// Resets the TCP connections between `a` and `b` at both ends, as a restarting proxy would. Data
+    /// in flight is lost, and new connections work.
+    #[track_caller]
+    pub fn reset_connections(self, a: impl Into<Target>, b: impl Into<Target>) {
+        let a = self.checked(a);
+        let b = self.checked(b);
+        let mut count = 0;
+        for path in Path::between(&self.places(&a), &self.places(&b)) {
+            count +=
+                self.world.reset_connections_within(&path.from.host, &path.to.host, &path.scope());
+        }
+        self.log(format!("reset the connections between {a} and {b}"), Effect::Known(count > 0));
+    }
+
+    /// Makes the name lookups of `target` fail with a temporary error. Its connections stay open.
+    #[track_caller]
+    pub fn dns_failure(self, target: impl Into<Target>) -> ActiveFault {
+        let target = self.checked(target);
+        let entry = self.log(format!("DNS failure on {target}"), Effect::Known(false));
+        self.activate(entry, Lasting::Dns(target))
+    }
+
+    /// Applies the DNS failures to a lookup. `caller` is `None` for the test.
+    pub(crate) fn fails_lookup(self, caller: Option<&Unit>, host: &str) -> bool {
+        let mut fails = false;
+        for (entry, fault) in self.state().faults.borrow().iter() {
+            if let Lasting::Dns(target) = fault
+                && (target.covers_host(self, host)
+                    || caller.is_some_and(|it| target.covers(self, it)))
+            {
+                self.mark_effective(*entry);
+                fails = true;
+            }
+        }
+        fails
+    }
+
     /// Starts a fault that affects both directions, once per pair of hosts even if `a` and `b` overlap.
     fn between(
         self,
@@ -78,8 +117,8 @@ impl Sim {
         fault: impl Fn(Side, Side) -> Fault + 'static,
     ) -> ActiveFault {
         self.begin(text, move || {
-            let (a, b) = (self.hosts_of(&a), self.hosts_of(&b));
-            faults(BTreeSet::from_iter(pairs(&a, &b).map(|(a, b)| (a.min(b), a.max(b)))), &fault)
+            let paths = Path::between(&self.places(&a), &self.places(&b));
+            faults(BTreeSet::from_iter(paths.into_iter().map(Path::undirected)), &fault)
         })
     }
 }
@@ -88,19 +127,9 @@ fn partition(from: Side, to: Side) -> Fault {
     Fault::Partition { from, to, both_ways: true }
 }
 
-fn pairs<'a>(
-    from: &'a [String],
-    to: &'a [String],
-) -> impl Iterator<Item = (&'a String, &'a String)> {
-    from.iter().flat_map(move |a| to.iter().map(move |b| (a, b))).filter(|(a, b)| a != b)
-}
-
-fn faults<'a>(
-    pairs: impl IntoIterator<Item = (&'a String, &'a String)>,
+fn faults(
+    paths: impl IntoIterator<Item = Path>,
     fault: impl Fn(Side, Side) -> Fault,
-) -> Vec<Fault> {
-    pairs
-        .into_iter()
-        .map(|(a, b)| fault(Side::Machine(a.clone()), Side::Machine(b.clone())))
-        .collect()
+) -> Vec<Scoped> {
+    paths.into_iter().map(|path| path.fault(&fault)).collect()
 }

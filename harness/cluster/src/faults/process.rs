@@ -1,19 +1,61 @@
 //! Kills, pauses and power losses.
 
-use harness_sim::Exit;
+use std::rc::Rc;
+use std::time::Duration;
 
-use crate::hosts::{TEST_HOST, Unit};
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use harness_sim::{Exit, Process};
+use tokio::time::timeout;
+
+use crate::hosts::TEST_HOST;
 use crate::report::Effect;
+use crate::unit::Unit;
 use crate::{Sim, Target};
 
 /// # Process and power faults
 impl Sim {
-    /// Kills programs, like `SIGKILL`. Their connections are closed, and unsynced writes survive.
+    /// Kills programs, like `SIGKILL`. Their connections are closed and their file locks released.
+    /// Unsynced writes survive, but destructors change no file.
     ///
     /// They stay down until [`restart`](Self::restart), except pods, which their kubelet restarts.
     #[track_caller]
     pub fn kill(self, target: impl Into<Target>) {
         self.for_units("kill", &self.checked(target), Sim::kill_unit);
+    }
+
+    /// Asks programs to stop, like `SIGTERM`, and kills them after `grace`. The returned future waits
+    /// for their end. They stay down as after [`kill`](Self::kill).
+    ///
+    /// A program receives the request through [`Env::terminated`](crate::Env::terminated), not through
+    /// `tokio::signal`. If it has never called that method, it is killed immediately.
+    #[track_caller]
+    pub fn terminate<T: Into<Target>>(
+        self,
+        target: T,
+        grace: Duration,
+    ) -> impl Future<Output = ()> + use<T> {
+        let target = self.checked(target);
+        let mut units = self.units_of(&target);
+        units.retain(|unit| unit.process().is_alive());
+        self.log(format!("terminate {target}"), Effect::Known(!units.is_empty()));
+        units.iter().for_each(|unit| unit.is_stopping.set(true));
+        let stops = join_all(units.iter().map(|it| self.stop_gracefully(it.process(), grace)));
+        let stops = stops.map(drop).boxed().shared();
+        self.world.spawn(stops.clone());
+        stops
+    }
+
+    pub(crate) fn stop_gracefully(
+        self,
+        process: Process,
+        grace: Duration,
+    ) -> impl Future<Output = ()> {
+        self.world.terminate(&process);
+        async move {
+            _ = timeout(grace, process.exited()).await;
+            self.world.kill(&process);
+        }
     }
 
     /// Kills programs if they are running, and starts them again.
@@ -73,25 +115,30 @@ impl Sim {
         let hosts = self.state().hosts.borrow().clone();
         let mut has_effect = hosts.iter().filter(|host| self.boot(host)).count() > 0;
         for unit in self.units_of(&hosts.into()) {
-            let has_finished = unit.process().exit() == Some(Exit::Returned(Ok(())));
+            let has_finished =
+                unit.process().exit() == Some(Exit::Returned(Ok(()))) && !unit.is_stopping.get();
             has_effect |= self.resume_unit(&unit) || (!has_finished && self.relaunch(&unit));
         }
         has_effect
     }
 
     /// `action` returns whether it changed the unit.
-    fn for_units(self, verb: &str, target: &Target, action: fn(Sim, &Unit) -> bool) {
+    fn for_units(self, verb: &str, target: &Target, action: fn(Sim, &Rc<Unit>) -> bool) {
         let changed = self.units_of(target).iter().filter(|unit| action(self, unit)).count();
         self.log(format!("{verb} {target}"), Effect::Known(changed > 0));
     }
 
-    fn kill_unit(self, unit: &Unit) -> bool {
+    fn kill_unit(self, unit: &Rc<Unit>) -> bool {
         let was_alive = unit.process().is_alive();
+        // A host that is waiting for its restart stays down too.
+        let has_failed = matches!(unit.process().exit(), Some(Exit::Returned(Err(_))));
+        let was_restarting =
+            has_failed && unit.restarts_on_error(self) && !unit.is_stopping.replace(true);
         self.world.kill(&unit.process());
-        was_alive
+        was_alive || was_restarting
     }
 
-    fn resume_unit(self, unit: &Unit) -> bool {
+    fn resume_unit(self, unit: &Rc<Unit>) -> bool {
         let was_paused = self.world.is_paused(&unit.process());
         self.world.resume(&unit.process());
         was_paused

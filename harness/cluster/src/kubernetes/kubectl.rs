@@ -3,19 +3,22 @@
 use std::time::Duration;
 
 use apimachinery::manifest;
-use mini_apiserver::rest_client::{Client, Identity, accessors};
+use mini_apiserver::rest_client::{self, Client, Identity, accessors};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::dns;
 use super::layout::{POLL_INTERVAL, apiserver};
 use crate::report::Effect;
-use crate::{Result, Sim};
+use crate::{Error, Result, Sim};
 
 /// Longer than the apiserver's own timeout of one minute.
 const TIMEOUT: Duration = Duration::from_secs(70);
 /// The kind of a new CustomResourceDefinition takes a moment to appear in discovery.
 const DISCOVERY_ATTEMPTS: u32 = 20;
+/// The kinds whose names select pods in a fault.
+const TARGET_KINDS: [&str; 7] =
+    ["DaemonSet", "Deployment", "Job", "Pod", "ReplicaSet", "Service", "StatefulSet"];
 
 /// A simple Kubernetes client that works with every modelled release. See [`Sim::kubectl`].
 pub struct Kubectl {
@@ -53,7 +56,7 @@ impl Kubectl {
             let label =
                 format!("{} {}", accessors::text(&object, "/kind"), accessors::name(&object));
             let applied = self.apply_object(&object).await;
-            applied.map_err(|error| format!("manifest line {line}: {label}: {error:?}"))?;
+            applied.map_err(|error| error.context(format!("manifest line {line}: {label}")))?;
             self.sim.log(format!("apply {label}"), Effect::Known(true));
         }
         Ok(())
@@ -66,7 +69,7 @@ impl Kubectl {
     /// The request fails.
     pub async fn get(&self, path: &str) -> Result<Value> {
         let path = absolute(path);
-        Ok(self.client.get(&path).await.map_err(|error| format!("{error} (GET {path})"))?)
+        self.client.get(&path).await.map_err(|error| failed(error, &format!(" (GET {path})")))
     }
 
     /// Deletes an object. The path works as in [`get`](Self::get).
@@ -75,21 +78,36 @@ impl Kubectl {
     /// The request fails.
     pub async fn delete(&self, path: &str) -> Result {
         let full = absolute(path);
-        self.client.delete(&full).await.map_err(|error| format!("{error} (DELETE {full})"))?;
+        self.client
+            .delete(&full)
+            .await
+            .map_err(|error| failed(error, &format!(" (DELETE {full})")))?;
         self.sim.log(format!("delete {path}"), Effect::Known(true));
         Ok(())
     }
 
     pub(super) async fn apply_object(&self, object: &Value) -> Result {
         let collection = self.collection(object).await?;
-        match self.client.create(&collection, object).await {
+        let written = match self.client.create(&collection, object).await {
             Err(error) if error.is_already_exists() => {
                 self.client
                     .patch_merge(&format!("{collection}/{}", accessors::name(object)), object)
-                    .await?
+                    .await
             }
-            created => created?,
+            created => created,
         };
+        written.map_err(|error| failed(error, ""))?;
+        let kind = accessors::text(object, "/kind");
+        if TARGET_KINDS.contains(&kind) {
+            self.sim
+                .state()
+                .kubernetes
+                .applied
+                .borrow_mut()
+                .insert(accessors::name(object).to_owned());
+        } else if kind == "NetworkPolicy" {
+            self.sim.warn_of_policy(object);
+        }
         if object["kind"] == "Service" {
             // The name is valid even before the Service has Endpoints.
             self.sim.state().names.borrow_mut().entry(dns::name(object)).or_default();
@@ -105,7 +123,7 @@ impl Kubectl {
         for _ in 0..DISCOVERY_ATTEMPTS {
             let list = match self.client.get(&group).await {
                 Err(error) if error.is_not_found() => Value::Null,
-                list => list?,
+                list => list.map_err(|error| failed(error, ""))?,
             };
             for resource in accessors::items(&list, "/resources") {
                 let plural = accessors::text(resource, "/name");
@@ -120,6 +138,10 @@ impl Kubectl {
         }
         Err(format!("the apiserver has no kind {} in {version}", object["kind"]).into())
     }
+}
+
+fn failed(error: rest_client::Error, suffix: &str) -> Error {
+    Error::from(format!("{error}{suffix}")).with_http_status(error.code())
 }
 
 fn absolute(path: &str) -> String {

@@ -1,16 +1,21 @@
 //! The Kubernetes control plane and its nodes.
 
+mod access;
 pub(crate) mod client_settings;
+mod container;
 mod dns;
+mod engine;
+mod image;
 #[cfg(feature = "kube")]
 pub(crate) mod kube_client;
 mod kubectl;
 pub(crate) mod layout;
+mod proxy;
 mod runtime;
 mod service;
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +25,7 @@ use layout::{CONTROL_PLANE, node_name};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::pod_addresses;
 use mini_apiserver::rest_client::accessors;
+use mini_apiserver::tls::Acceptor;
 use mini_etcd::client::{Direction, Race};
 use tokio::time::{sleep, timeout};
 
@@ -54,13 +60,48 @@ impl Settings {
 pub(crate) struct State {
     /// The Service and the function behind each image name.
     images: RefCell<BTreeMap<String, (String, Main)>>,
+    /// The calls of [`Sim::image`].
+    functions: RefCell<Vec<image::Function>>,
+    /// The names of the workloads and Services that the test has applied.
+    applied: RefCell<BTreeSet<String>>,
+    /// The pods that each workload has started, in order.
+    pods: RefCell<BTreeMap<String, Vec<String>>>,
+    proxy: RefCell<Option<proxy::Proxy>>,
+    /// Serves the API over TLS, if pods can run images.
+    acceptor: OnceCell<Acceptor>,
     race: Race,
 }
 
 impl State {
     /// Returns a Service's name once for each of its images.
-    pub fn services(&self) -> Vec<String> {
+    fn services(&self) -> Vec<String> {
         self.images.borrow().values().map(|(service, _)| service.clone()).collect()
+    }
+
+    /// Returns the names that are valid targets even before they have pods.
+    pub fn target_names(&self) -> Vec<String> {
+        let mut names = self.services();
+        if self.has_functions() {
+            names.extend(self.functions.borrow().iter().map(|it| it.name.clone()));
+            names.extend(self.applied.borrow().iter().cloned());
+            names.extend(self.proxy.borrow().iter().flat_map(proxy::Proxy::service_names));
+        }
+        names
+    }
+
+    fn has_functions(&self) -> bool {
+        !self.functions.borrow().is_empty()
+    }
+
+    /// See [`Pod::alias`](crate::unit::Pod::alias).
+    fn alias(&self, workload: &str, pod: &str) -> String {
+        let mut all = self.pods.borrow_mut();
+        let pods = all.entry(workload.to_owned()).or_default();
+        let index = pods.iter().position(|it| it == pod).unwrap_or(pods.len());
+        if index == pods.len() {
+            pods.push(pod.to_owned());
+        }
+        format!("{workload}#{}", index + 1)
     }
 }
 
@@ -100,10 +141,18 @@ impl Sim {
     /// [release](Etcd::client). The race needs two overlapping calls; if there are none within 90 s,
     /// the log marks it as having no effect.
     ///
+    /// # Panics
+    /// If the apiserver has no such client. Kubernetes 1.35 has only one, `"registry"`.
+    ///
     /// [grpc-go#1005]: https://github.com/grpc/grpc-go/pull/1005
     pub async fn restart_etcd_with_race(self, resource: &str) {
         self.kubernetes_config();
         let race = self.state().kubernetes.race.clone();
+        let known = race.clients();
+        assert!(
+            known.contains(resource),
+            "the apiserver has no etcd client for {resource:?}; expected one of {known:?}"
+        );
         race.direct(resource, Some(Direction::Once));
         self.restart("etcd");
         let has_raced =
@@ -130,6 +179,9 @@ impl Sim {
         let mut description =
             layout::describe(self.world, nodes, Some(&self.etcd_config())).release(version);
         description.apiserver.etcd_settings.race = Some(self.state().kubernetes.race.clone());
+        if version >= Version::V1_35 && nodes > 0 {
+            self.create_api_certificate(&mut description)?;
+        }
         for mut program in description.programs() {
             let host = program.node.map_or(CONTROL_PLANE.to_owned(), node_name);
             if let Some(number) = program.node {

@@ -1,4 +1,4 @@
-//! A container runtime whose images are the user's functions.
+//! A container runtime that runs the functions of [`Sim::deploy`], on every Kubernetes release.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -8,9 +8,13 @@ use std::time::Duration;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use harness_sim::Process;
+use mini_apiserver::kubelet::engine::Engine;
 use mini_apiserver::kubelet::{Runtime, Sandbox};
 
+use super::engine::NodeEngine;
 use crate::Sim;
+use crate::hosts::Address;
+use crate::unit::{Pod, Unit};
 
 pub(super) struct Functions {
     sim: Sim,
@@ -19,11 +23,18 @@ pub(super) struct Functions {
     pods: Lock<BTreeMap<String, Process>>,
     /// Handles all other images, whose pods become ready without running anything.
     default: Arc<dyn Runtime>,
+    engine: Arc<NodeEngine>,
 }
 
 impl Functions {
     pub fn new(sim: Sim, node: &str, default: Arc<dyn Runtime>) -> Self {
-        Functions { sim, node: node.to_owned(), pods: Lock::default(), default }
+        Functions {
+            sim,
+            node: node.to_owned(),
+            pods: Lock::default(),
+            default,
+            engine: Arc::new(NodeEngine::new(sim, node)),
+        }
     }
 }
 
@@ -34,21 +45,39 @@ impl Runtime for Functions {
         let process = self.sim.start_user_process(
             &self.node,
             &pod.name,
-            pod.ip,
+            Address::Own(pod.ip),
             Box::new(move |env| main(env)),
         );
-        self.sim.register(&self.node, &service, process.clone(), None);
+        let details = Pod {
+            alias: self.sim.state().kubernetes.alias(&service, &pod.name),
+            image: None,
+            namespace: pod.namespace,
+            labels: [("app".to_owned(), service.clone())].into(),
+            hostname: pod.name.clone(),
+            name: pod.name,
+            ip: pod.ip,
+            variables: pod.env,
+            mounts: Vec::new(),
+        };
+        self.sim.register(Unit::new(&self.node, &service, process.clone(), Some(details)));
         self.pods.lock().insert(pod.uid, process);
         Box::pin(ready(Ok(())))
     }
 
     fn stop(&self, uid: &str, grace: Duration) -> BoxFuture<'static, ()> {
-        // A function has no SIGTERM handler, so it stops immediately.
-        if let Some(process) = self.pods.lock().remove(uid) {
-            self.sim.world.kill(&process);
-            self.sim.state().units.borrow_mut().retain(|unit| unit.process().id != process.id);
-        }
-        self.default.stop(uid, grace)
+        let Some(process) = self.pods.lock().get(uid).cloned() else {
+            return self.default.stop(uid, grace);
+        };
+        let sim = self.sim;
+        let stopped = sim.stop_gracefully(process.clone(), grace);
+        Box::pin(async move {
+            stopped.await;
+            sim.retire(&process);
+        })
+    }
+
+    fn engine(&self) -> Option<Arc<dyn Engine>> {
+        Sim::current()?.state().kubernetes.has_functions().then(|| self.engine.clone() as _)
     }
 
     fn running(&self) -> Vec<String> {

@@ -19,8 +19,8 @@ impl Sim {
     /// namespace. Returns when the rollout is complete.
     ///
     /// The name resolves to the ready pods, on any port. The mesh sends its requests to port 80.
-    /// Deploying the same name again starts a rolling update. An error or a panic in a pod fails the
-    /// test.
+    /// Deploying the same name again starts a rolling update. An old pod stops immediately, unless it
+    /// waits for [`Env::terminated`]. An error or a panic in a pod fails the test.
     ///
     /// # Errors
     /// The apiserver rejects an object, or the rollout takes more than two minutes.

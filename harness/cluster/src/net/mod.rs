@@ -14,7 +14,8 @@ use crate::{Env, Result, Sim};
 /// Returns a tonic channel to `address`, such as `"etcd:2379"`. It connects on first use, and
 /// reconnects after an error.
 ///
-/// To set timeouts or keepalives, pass a [`Connector`] to `Endpoint::connect_with_connector_lazy`.
+/// Under [`sim()`](crate::sim()), prefer tonic's own `Endpoint::connect`. This channel ignores TCP options,
+/// and fails over between a name's addresses where a production client may not.
 ///
 /// # Panics
 /// If the address is not valid in a URI.

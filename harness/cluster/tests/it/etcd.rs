@@ -86,3 +86,39 @@ fn requests_without_a_quorum_time_out_after_seven_seconds() {
         Ok(())
     });
 }
+
+#[test]
+fn cluster_grows_from_three_members_to_nine_and_loses_the_first_three() {
+    sim().etcd(Etcd::members(3).zones(3)).sweep(0..2, async |sim| {
+        sim.etcd().put("colour", "green").await?;
+        for number in 4..=9 {
+            assert_eq!(sim.etcd().add_member().await?, format!("etcd-{number}"));
+        }
+        assert_eq!(sim.hosts(anatomy_cluster::zone("a")), ["etcd-1", "etcd-4", "etcd-7"]);
+        sim.etcd().remove_member(["etcd-1", "etcd-2", "etcd-3"]).await?;
+        assert!(sim.etcd().remove_member("etcd-1").await.is_err());
+        sim.restart("etcd");
+        sim.kill(["etcd-4", "etcd-5"]);
+        assert_eq!(sim.etcd().get("colour").await?.as_deref(), Some("green"));
+        assert_eq!(sim.etcd().urls()[0], "http://etcd-4:2379");
+        Ok(())
+    });
+}
+
+#[test]
+fn errors_have_a_grpc_code() {
+    use anatomy_cluster::etcd::Code;
+    sim().etcd(Etcd::members(3)).run(async |sim| {
+        assert_eq!(
+            sim.etcd().put("", "v").await.unwrap_err().grpc_code(),
+            Some(Code::InvalidArgument)
+        );
+        sim.kill("etcd-1");
+        assert_eq!(sim.etcd().add_member().await.unwrap_err().grpc_code(), Some(Code::Unavailable));
+        sim.heal();
+        assert_eq!(sim.etcd().add_member().await?, "etcd-4");
+        sim.kill("etcd");
+        assert_eq!(sim.etcd().get("k").await.unwrap_err().grpc_code(), Some(Code::Unavailable));
+        Ok(())
+    });
+}

@@ -2,11 +2,23 @@
 #![expect(clippy::disallowed_methods, reason = "users call tokio::spawn and read the clock")]
 
 mod adapters;
+mod benchmark;
+mod blocking;
+mod environment;
 mod etcd;
 mod faults;
 mod kubernetes;
+mod lines;
+mod linux;
+mod pods;
+mod processes;
+mod real_world;
+mod search;
+mod search_processes;
 mod seeds;
+mod sockets;
 mod strictness;
+mod timers;
 mod tutorial;
 
 use std::time::Duration;
@@ -17,6 +29,21 @@ use tokio::time::timeout;
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
+}
+
+fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// Returns a command that runs one test of this binary, with `CHILD` set.
+fn rerun(test: &str) -> std::process::Command {
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", test]).env("CHILD", "1");
+    command
+}
+
+fn is_child() -> bool {
+    std::env::var_os("CHILD").is_some()
 }
 
 /// Tells each client how often this server has been restarted.

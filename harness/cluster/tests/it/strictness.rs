@@ -4,7 +4,7 @@ use std::future::pending;
 use std::panic::catch_unwind;
 use std::rc::Rc;
 
-use anatomy_cluster::{Etcd, Result, Sim, connect, sim, zone};
+use anatomy_cluster::{Builder, Etcd, Result, Sim, connect, sim, zone};
 use tokio::task::{spawn_blocking, spawn_local, yield_now};
 use tokio::time::sleep;
 
@@ -12,13 +12,18 @@ use crate::{secs, server};
 
 #[track_caller]
 fn assert_fails(expected: &str, setup: fn(Sim)) {
+    assert_fails_with(sim(), expected, setup);
+}
+
+#[track_caller]
+fn assert_fails_with(builder: Builder, expected: &str, setup: fn(Sim)) {
     let test = async |sim: Sim| {
         sim.host_in("east", "web", server);
         setup(sim);
         sleep(secs(1)).await;
         Ok(())
     };
-    let failure = sim().max_hosts(2).try_run(test).unwrap_err();
+    let failure = builder.max_hosts(2).try_run(test).unwrap_err();
     assert!(failure.message.contains(expected), "{failure}");
 }
 
@@ -87,6 +92,11 @@ fn unknown_name_fails_the_test() {
 
 #[test]
 fn misuse_is_explained() {
+    assert_fails("unknown host or program \"wbe\"", |sim| sim.set_var("wbe", "A", 1));
+    assert_fails("unknown host or program \"wbe\"", |sim| sim.restart_on_error("wbe"));
+    assert_fails("NUL byte", |sim| sim.set_var("web", "A", "\0"));
+    assert_fails("invalid name", |sim| _ = sim.dir("../web"));
+    assert_fails("needs Kubernetes 1.35", |sim| sim.image("web", server));
     assert_fails("already in use", |sim| sim.host("web", server));
     assert_fails("invalid name", |sim| sim.host("my host", server));
     assert_fails("raise `max_hosts`", |sim| _ = ["a", "b"].map(|it| sim.host(it, server)));
@@ -102,6 +112,38 @@ fn misuse_is_explained() {
 
 #[test]
 fn call_that_cannot_be_simulated_is_explained() {
+    fn in_host(sim: Sim, call: fn()) {
+        sim.host("a", async move |_| {
+            call();
+            pending().await
+        });
+    }
+    fn in_job(sim: Sim, call: fn()) {
+        sim.host("a", async move |_| Ok(spawn_blocking(call).await?));
+    }
+    assert_fails("free thread", |sim| in_host(sim, || drop(std::thread::spawn(|| ()))));
+    assert_fails("as a real program", |sim| in_job(sim, || drop(std::thread::spawn(|| ()))));
+    assert_fails("second runtime", |sim| in_job(sim, || drop(tokio::runtime::Runtime::new())));
+    assert_fails("no `block_in_place`", |sim| in_host(sim, || tokio::task::block_in_place(|| ())));
+    assert_fails("Unix sockets", |sim| in_host(sim, || drop(tokio::net::UnixDatagram::unbound())));
+    assert_fails("Unix sockets", |sim| in_host(sim, || drop(tokio::net::UnixStream::pair())));
+    assert_fails("no other programs", |sim| {
+        in_job(sim, || drop(std::process::Command::new("true").status()))
+    });
+    assert_fails("a blocking socket", |sim| {
+        in_host(sim, || drop(std::net::TcpStream::connect("web:7")))
+    });
+    assert_fails("a blocking socket", |_| drop(std::net::TcpStream::connect("web:7")));
+    assert_fails("a panicked: boom", |sim| in_job(sim, || panic!("boom")));
+    // This is the function's name without debug information, and its file with it.
+    assert_fails("strictness", |sim| in_host(sim, || std::thread::sleep(secs(1))));
+}
+
+#[test]
+fn sockets_and_jobs_are_refused_without_simulate_os() {
+    let assert_fails =
+        |expected, setup| assert_fails_with(sim().simulate_os(false), expected, setup);
+    assert_fails("needs `simulate_os", |sim| sim.set_var("web", "A", 1));
     assert_fails("no threads", |sim| sim.host("a", async |_| Ok(spawn_blocking(|| ()).await?)));
     assert_fails("the test used `spawn_blocking`", |_| drop(spawn_blocking(|| ())));
     assert_fails("no sockets", |sim| {
@@ -113,7 +155,10 @@ fn call_that_cannot_be_simulated_is_explained() {
 
 #[test]
 fn invalid_configuration_lists_the_alternatives() {
-    let cases: [(&str, fn()); 5] = [
+    let cases: [(&str, fn()); 8] = [
+        ("YYYY-MM-DD", || _ = sim().start_date("1/6/2026")),
+        ("YYYY-MM-DD", || _ = sim().start_date("2026-02-30")),
+        ("invalid schedule item \"kill\"", || _ = sim().schedule("kill")),
         ("1 to 3 zones", || _ = Etcd::members(3).zones(4)),
         ("3.2.9", || _ = Etcd::members(3).version("2")),
         ("grpc-1.0.5", || _ = Etcd::members(3).client("new")),
@@ -172,4 +217,34 @@ fn run_does_not_wait_for_a_client_that_the_test_gave_up_on() {
         assert!(tokio::time::timeout(secs(1), stuck).await.is_err());
         Ok(())
     });
+}
+
+#[test]
+fn stuck_test_says_who_waits_for_whom() {
+    let failure = sim().try_run(async |sim| {
+        sim.host("server", async |_| {
+            let _listener = tokio::net::TcpListener::bind("0.0.0.0:80").await?;
+            pending().await
+        });
+        sim.client("laptop", async move |_| sim.get("http://server/").await).await
+    });
+    let message = failure.unwrap_err().message;
+    assert!(
+        message.contains("the client on laptop is running, and connected to server"),
+        "{message}"
+    );
+}
+
+#[test]
+fn race_for_an_unknown_resource_fails() {
+    for (version, resource, known) in
+        [("1.7", "endpoint", "\"endpoints\""), ("1.35", "endpoints", "\"registry\"")]
+    {
+        let failure = sim().kubernetes(version).nodes(0).try_run(async |sim| {
+            sim.restart_etcd_with_race(resource).await;
+            Ok(())
+        });
+        let message = failure.unwrap_err().message;
+        assert!(message.contains("has no etcd client for") && message.contains(known), "{message}");
+    }
 }

@@ -1,0 +1,160 @@
+//! Moves a search into a clean process, from which each run can be forked.
+//!
+//! The test process has other tests' threads and statics. So it starts its own binary again, for this
+//! one test. That *worker* runs the test's code up to the same `search` call, searches, and leaves the
+//! outcome in a file. Earlier searches of the test return their known outcomes there.
+
+use std::cell::{Cell, RefCell};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::process::parent_id;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use harness_sim::fork;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::stages::{self, Outcome, Task};
+use super::trial::{Executor, Run, tail};
+use crate::directory::{Directory, PARENT};
+use crate::seeds::test_name;
+
+/// Has the test process's ID and the directory with the files below, as `ID:PATH`.
+const WORKER_VARIABLE: &str = "ANATOMY_SEARCH_WORKER";
+const REQUEST: &str = "request.json";
+/// Exists once the worker has reached the search.
+const STARTED: &str = "started";
+const RESPONSE: &str = "response.json";
+const OUTPUT: &str = "worker.log";
+
+/// The test's setup can block in the worker, for example on a file lock that the test process holds.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The test harness's main thread, and the test's.
+const CLEAN_THREADS: usize = 2;
+
+thread_local! {
+    /// The outcomes of this test's searches so far. Each test has its own thread.
+    static FINISHED: RefCell<Vec<Outcome>> = const { RefCell::new(Vec::new()) };
+    static HAS_RESPONDED: Cell<bool> = const { Cell::new(false) };
+}
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    earlier: Vec<Outcome>,
+    /// The call's source location and settings.
+    identity: String,
+}
+
+/// The error says why runs cannot be forked.
+type Response = Result<Outcome, String>;
+
+pub(super) fn finished_searches() -> usize {
+    FINISHED.with_borrow(Vec::len)
+}
+
+pub(super) fn search(
+    task: &Task,
+    run: &Run<'_>,
+    identity: String,
+    warm_up: impl FnOnce(),
+) -> Outcome {
+    let response = match (test_name(), worker_directory()) {
+        (None, _) => Err("it is not on the thread of a `#[test]`".to_owned()),
+        (Some(_), Some(directory)) => Ok(work(&directory, &identity, || {
+            warm_up();
+            stages::search(task, &Executor { run, directory: Some(&directory) })
+        })),
+        (Some(test), None) => ask_worker(&test, identity)
+            .unwrap_or_else(|it| Err(format!("the test binary cannot be started again: {it}"))),
+    };
+    let outcome = response.unwrap_or_else(|reason| {
+        let test = test_name().map(|name| format!(" in {name}")).unwrap_or_default();
+        let warning = format!("the search{test} uses threads, so its runs share statics: {reason}");
+        crate::report::print_warnings(&[warning]);
+        stages::search(task, &Executor { run, directory: None })
+    });
+    FINISHED.with_borrow_mut(|all| all.push(Outcome { output: String::new(), ..outcome.clone() }));
+    outcome
+}
+
+/// Programs that a worker starts inherit the variable, but have another parent.
+fn worker_directory() -> Option<PathBuf> {
+    let value = std::env::var(WORKER_VARIABLE).ok()?;
+    value.strip_prefix(&format!("{}:", parent_id())).map(PathBuf::from)
+}
+
+#[expect(clippy::disallowed_methods, reason = "waits for a real process")]
+fn ask_worker(test: &str, identity: String) -> io::Result<Response> {
+    let temporary = Directory::default();
+    let directory = temporary.create("")?;
+    write(
+        &directory.join(REQUEST),
+        &Request { earlier: FINISHED.with_borrow(Vec::clone), identity },
+    )?;
+    let output = File::create(directory.join(OUTPUT))?;
+    let mut worker = fork::kill_with_parent(&mut Command::new(std::env::current_exe()?))
+        .args(["--exact", test, "--include-ignored", "--nocapture", "--test-threads=1"])
+        .env(WORKER_VARIABLE, format!("{}:{}", std::process::id(), directory.display()))
+        .stdin(Stdio::null())
+        .stdout(output.try_clone()?)
+        .stderr(output)
+        .spawn()?;
+    let mut waited = Duration::ZERO;
+    while !directory.join(STARTED).exists() && worker.try_wait()?.is_none() {
+        std::thread::sleep(POLL_INTERVAL);
+        waited += POLL_INTERVAL;
+        if waited > SETUP_TIMEOUT {
+            worker.kill()?;
+        }
+    }
+    let status = worker.wait()?;
+    if !directory.join(STARTED).exists() {
+        return Ok(Err("the test did not reach the search when it was started again".to_owned()));
+    }
+    match read(&directory.join(RESPONSE)) {
+        Ok(response) => Ok(response),
+        Err(error) => panic!(
+            "the search's process failed ({status}, {error}):\n{}",
+            tail(&directory.join(OUTPUT))?
+        ),
+    }
+}
+
+/// In the worker: returns the outcome of an earlier search, or executes the requested one and ends the test.
+fn work(directory: &Path, identity: &str, search: impl FnOnce() -> Outcome) -> Outcome {
+    if HAS_RESPONDED.get() {
+        // The test has caught the unwinding below.
+        fork::exit(0);
+    }
+    let request: Request =
+        read(&directory.join(REQUEST)).expect("cannot read the search's request");
+    if let Some(outcome) = request.earlier.get(finished_searches()) {
+        return outcome.clone();
+    }
+    File::create(directory.join(STARTED)).expect("cannot write to the search's directory");
+    let response: Response = if request.identity != identity {
+        Err("the test reached a different search when it was started again".to_owned())
+    } else if !fork::has_at_most_threads(CLEAN_THREADS) {
+        Err("the test has started threads before it".to_owned())
+    } else {
+        PARENT.get_or_init(|| directory.to_owned());
+        // Each fork would print what is still in the buffer.
+        _ = io::stdout().flush();
+        Ok(search())
+    };
+    write(&directory.join(RESPONSE), &response).expect("cannot write the search's outcome");
+    HAS_RESPONDED.set(true);
+    // Unlike `exit`, this lets the test's setup remove its files and stop its programs.
+    std::panic::resume_unwind(Box::new("the search has ended"))
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    fs::write(path, serde_json::to_vec(value)?)
+}
