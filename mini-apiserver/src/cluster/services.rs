@@ -47,7 +47,8 @@ impl Objects {
     /// Starts the informers for [`Objects::new`].
     pub fn watch(env: &Env, tasks: &Tasks, apiserver: SocketAddr) -> [Informer; 3] {
         let user = Identity::User("system:kube-proxy".to_owned());
-        let client = Client::new(env, "kube-proxy", apiserver, user);
+        let client =
+            Client::new(env, "kube-proxy", apiserver, user).for_release(env, crate::Version::V1_35);
         ["/api/v1/services", "/apis/discovery.k8s.io/v1/endpointslices", "/api/v1/pods"]
             .map(|path| Informer::start(env, tasks, &client, path))
     }
