@@ -63,19 +63,31 @@ fn megabytes_arrive_whole_after_a_partition_that_blocks_the_writer() {
     assert_eq!(lines, [(false, "blocked"), (true, "equal: True")]);
 }
 
+/// Returns the output of a client that loses its path to the server after 5 s.
+fn partitioned(client: &'static str) -> Vec<String> {
+    text(simulate(move |cluster| async move {
+        cluster.start(B, program("echo")).await;
+        let client = cluster.start(A, program(client)).await;
+        sleep(seconds(5)).await;
+        cluster.world.partition(Side::Machine("a".into()), Side::Machine("b".into()));
+        client.exited().await;
+    }))
+}
+
 #[test]
 fn partition_ends_attempts_by_their_limits_and_connections_by_keepalive() {
     if !has_python() {
         return;
     }
-    let lines = simulate(|cluster| async move {
-        cluster.start(B, program("echo")).await;
-        let client = cluster.start(A, program("cut_off")).await;
-        sleep(seconds(5)).await;
-        cluster.world.partition(Side::Machine("a".into()), Side::Machine("b".into()));
-        client.exited().await;
-    });
-    assert_eq!(text(lines), ["13 timed out", "101 ETIMEDOUT", "228 ETIMEDOUT"]);
+    assert_eq!(partitioned("cut_off"), ["13 timed out", "101 ETIMEDOUT", "228 ETIMEDOUT"]);
+}
+
+#[test]
+fn user_timeout_limits_retransmissions() {
+    if !has_python() {
+        return;
+    }
+    assert_eq!(partitioned("impatient"), ["15 ETIMEDOUT"]);
 }
 
 #[test]

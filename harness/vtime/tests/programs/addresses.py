@@ -88,6 +88,17 @@ def cut_off() -> None:
     attempt(lambda: socket.create_connection(SERVER))
 
 
+def impatient() -> None:
+    time.sleep(1)
+    connection = socket.create_connection(SERVER)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 5000)
+    greeting(connection)
+    time.sleep(9)
+    connection.sendall(b"lost")
+    select.select([connection], [], [])
+    print(errno.errorcode[connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)])
+
+
 def deaf() -> None:
     listener = socket.create_server(("", 8080))
     with listener.accept()[0]:
