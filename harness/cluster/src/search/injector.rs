@@ -41,6 +41,22 @@ pub(crate) struct Trace {
     pub(super) length: Duration,
 }
 
+impl Action {
+    pub fn kind(self) -> Chaos {
+        match self {
+            Action::Kill => Chaos::Kill,
+            Action::Pause => Chaos::Pause,
+            Action::PowerOff => Chaos::PowerLoss,
+            Action::Isolate => Chaos::Partition,
+            Action::LoseReply => Chaos::LostReply,
+            Action::DelayPackets => Chaos::Latency,
+            Action::DropPackets => Chaos::PacketLoss,
+            Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
+            Action::SlowDisk => Chaos::SlowDisk,
+        }
+    }
+}
+
 impl Trace {
     /// Returns the error for a pinned fault that did not start.
     pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {

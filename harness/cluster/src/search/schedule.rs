@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Chaos;
-
 const EMPTY: &str = "no faults";
 const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
@@ -87,20 +85,6 @@ impl Action {
         Action::ClockBack,
         Action::SlowDisk,
     ];
-
-    pub fn kind(self) -> Chaos {
-        match self {
-            Action::Kill => Chaos::Kill,
-            Action::Pause => Chaos::Pause,
-            Action::PowerOff => Chaos::PowerLoss,
-            Action::Isolate => Chaos::Partition,
-            Action::LoseReply => Chaos::LostReply,
-            Action::DelayPackets => Chaos::Latency,
-            Action::DropPackets => Chaos::PacketLoss,
-            Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
-            Action::SlowDisk => Chaos::SlowDisk,
-        }
-    }
 
     fn words(self) -> &'static str {
         match self {
