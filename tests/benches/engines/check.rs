@@ -19,10 +19,12 @@ pub fn check(cells: &[Cell]) -> bool {
             .map_or(f64::NAN, |c| c.rate)
     };
     let ours = rate("harness-sim", 22, Load::Heartbeats);
+    let on_tokio = rate("tokio::net", 22, Load::Heartbeats);
     let classic = rate("classic 10 ms", 22, Load::Heartbeats);
     let (few, many) = (rate("harness-sim", 5, Load::Idle), rate("harness-sim", 100, Load::Idle));
     [
         ("22 machines, heartbeats: harness-sim / classic 10 ms", ours / classic, 3.0),
+        ("22 machines, heartbeats: tokio::net / classic 10 ms", on_tokio / classic, 3.0),
         ("idle: harness-sim with 100 machines / with 5", many / few, 0.7),
     ]
     .into_iter()

@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+use tokio::time::{Instant, sleep};
+
+/// The simulated time between two reads of the CPU clock.
+const CHUNK: Duration = Duration::from_secs(5);
+
 /// The simulated time and the CPU time of a measurement.
 pub struct Measured {
     pub simulated: Duration,
@@ -9,6 +14,15 @@ pub struct Measured {
 }
 
 impl Measured {
+    /// Lets the other tasks run until they have used `budget`.
+    pub async fn while_sleeping(budget: Duration) -> Self {
+        let (began, at) = (cpu(), Instant::now());
+        while cpu() - began < budget {
+            sleep(CHUNK).await;
+        }
+        Measured { simulated: at.elapsed(), cpu: cpu() - began }
+    }
+
     pub fn rate(&self) -> f64 {
         self.simulated.as_secs_f64() / self.cpu.as_secs_f64()
     }

@@ -4,14 +4,11 @@ use std::time::Duration;
 
 use anatomy_tests::rpc::{Exec, Service, connect, serve};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
 use crate::Load;
-use crate::clock::{Measured, cpu};
+use crate::clock::Measured;
 use crate::load::{assert_received, lead};
 
-/// The simulated time between two reads of the CPU clock.
-const CHUNK: Duration = Duration::from_secs(5);
 /// The size of a socket's buffer.
 const PIPE_BYTES: usize = 64 * 1024;
 
@@ -33,11 +30,7 @@ pub fn run(n: usize, load: Load, budget: Duration) -> Measured {
         let (ready, mut is_ready) = watch::channel(false);
         tokio::spawn(async move { lead(channels, load, &ready).await });
         is_ready.wait_for(|ready| *ready).await.expect("the leader runs");
-        let (began, at) = (cpu(), Instant::now());
-        while cpu() - began < budget {
-            sleep(CHUNK).await;
-        }
-        let measured = Measured { simulated: at.elapsed(), cpu: cpu() - began };
+        let measured = Measured::while_sleeping(budget).await;
         assert_received(&service.counters, n, load, measured.simulated);
         measured
     })

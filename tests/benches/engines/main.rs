@@ -13,6 +13,7 @@ mod check;
 mod classic;
 mod clock;
 mod floor;
+mod library;
 mod load;
 mod simulator;
 
@@ -20,6 +21,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clock::Measured;
+use library::Sockets;
 
 /// The allocator of the program `anatomy`.
 #[global_allocator]
@@ -40,8 +42,10 @@ struct Engine {
     run: fn(usize, Load, Duration) -> Measured,
 }
 
-const ENGINES: [Engine; 4] = [
+const ENGINES: [Engine; 6] = [
     Engine { name: "harness-sim", run: simulator::run },
+    Engine { name: "listen", run: |n, load, cpu| library::run(n, load, cpu, Sockets::Env) },
+    Engine { name: "tokio::net", run: |n, load, cpu| library::run(n, load, cpu, Sockets::Tokio) },
     Engine { name: "classic 10 ms", run: |n, load, cpu| classic::run(n, load, cpu, 10) },
     Engine { name: "classic 1 ms", run: |n, load, cpu| classic::run(n, load, cpu, 1) },
     Engine { name: "floor", run: floor::run },

@@ -6,14 +6,10 @@ use std::time::Duration;
 use anatomy_tests::rpc::Service;
 use harness_sim::{Config, Link, MachineSpec};
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::Load;
-use crate::clock::{Measured, cpu};
+use crate::clock::Measured;
 use crate::load::{PORT, assert_received, follow, lead_from};
-
-/// The simulated time between two reads of the CPU clock.
-const CHUNK: Duration = Duration::from_secs(5);
 
 pub fn run(n: usize, load: Load, budget: Duration) -> Measured {
     let config = (0..n).fold(Config::new(1), |c, i| c.machine(MachineSpec::new(format!("m{i}"))));
@@ -30,11 +26,7 @@ pub fn run(n: usize, load: Load, budget: Duration) -> Measured {
         let ready = Arc::new(ready);
         world.start("m0", "leader", move |env| lead_from(env, followers, load, ready));
         is_ready.wait_for(|ready| *ready).await.expect("the leader runs");
-        let (began, at) = (cpu(), world.now());
-        while cpu() - began < budget {
-            sleep(CHUNK).await;
-        }
-        let measured = Measured { simulated: world.now() - at, cpu: cpu() - began };
+        let measured = Measured::while_sleeping(budget).await;
         assert_received(&service.counters, n, load, measured.simulated);
         measured
     })

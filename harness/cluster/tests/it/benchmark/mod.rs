@@ -73,27 +73,64 @@ fn compare(builder: Builder, faults: usize, program: impl AsyncFn(Sim, Version) 
     );
 }
 
-macro_rules! benchmarks {
-    ($($module:ident::$name:ident($builder:expr, $faults:literal);)*) => {$(
-        #[test]
-        #[ignore = "slow"]
-        fn $name() {
-            compare($builder, $faults, $module::$name);
-        }
-    )*};
+#[test]
+#[ignore = "slow"]
+fn transfer_without_transaction() {
+    compare(sim().etcd(Etcd::members(1)), 1, one_fault::transfer_without_transaction);
 }
 
-benchmarks! {
-    one_fault::transfer_without_transaction(sim().etcd(Etcd::members(1)), 1);
-    one_fault::retry_without_idempotency_key(sim(), 1);
-    one_fault::acknowledgement_before_sync(sim(), 1);
-    one_fault::lease_without_fencing(sim(), 1);
-    one_fault::request_without_timeout(sim(), 1);
-    one_fault::offset_committed_before_processing(sim(), 1);
-    one_fault::one_read_per_message(sim(), 0);
-    two_faults::recovery_clears_its_journal_first(sim(), 2);
-    two_faults::outer_retry_changes_the_key(sim(), 2);
-    two_faults::failover_to_a_lagging_backup(sim(), 2);
+#[test]
+#[ignore = "slow"]
+fn retry_without_idempotency_key() {
+    compare(sim(), 1, one_fault::retry_without_idempotency_key);
+}
+
+#[test]
+#[ignore = "slow"]
+fn acknowledgement_before_sync() {
+    compare(sim(), 1, one_fault::acknowledgement_before_sync);
+}
+
+#[test]
+#[ignore = "slow"]
+fn lease_without_fencing() {
+    compare(sim(), 1, one_fault::lease_without_fencing);
+}
+
+#[test]
+#[ignore = "slow"]
+fn request_without_timeout() {
+    compare(sim(), 1, one_fault::request_without_timeout);
+}
+
+#[test]
+#[ignore = "slow"]
+fn offset_committed_before_processing() {
+    compare(sim(), 1, one_fault::offset_committed_before_processing);
+}
+
+#[test]
+#[ignore = "slow"]
+fn one_read_per_message() {
+    compare(sim(), 0, one_fault::one_read_per_message);
+}
+
+#[test]
+#[ignore = "slow"]
+fn recovery_clears_its_journal_first() {
+    compare(sim(), 2, two_faults::recovery_clears_its_journal_first);
+}
+
+#[test]
+#[ignore = "slow"]
+fn outer_retry_changes_the_key() {
+    compare(sim(), 2, two_faults::outer_retry_changes_the_key);
+}
+
+#[test]
+#[ignore = "slow"]
+fn failover_to_a_lagging_backup() {
+    compare(sim(), 2, two_faults::failover_to_a_lagging_backup);
 }
 
 #[test]
