@@ -13,7 +13,9 @@ use crate::{Env, Sim};
 
 pub(super) async fn run(sim: Sim, env: Env) -> Result<(), String> {
     let user = Identity::User("system:kube-dns".to_owned());
-    let (client, tasks) = (Client::new(&env, "kube-dns", apiserver(sim.world), user), env.tasks());
+    let client = Client::new(&env, "kube-dns", apiserver(sim.world), user)
+        .for_release(&env, sim.kubernetes_config().version);
+    let tasks = env.tasks();
     let informer = Informer::start(&env, &tasks, &client, "/api/v1/endpoints");
     informer.subscribe(move |change| {
         let endpoints = change.object();
