@@ -20,13 +20,15 @@ pub enum Operation {
     Write,
     Read,
     Sync,
+    /// A real file is about to be created, written, renamed or removed.
+    FileChange,
 }
 
-/// A call that has just succeeded.
+/// A call that has just succeeded, or an imminent file change.
 pub struct IoEvent {
     pub process: usize,
     pub operation: Operation,
-    /// `None` for a sync.
+    /// `None` for a file operation.
     pub message: Option<Message>,
 }
 
@@ -77,11 +79,11 @@ pub(crate) fn record(
 }
 
 pub(crate) fn report_sync(process: ProcessId) {
-    PENDING.set(HAS_LISTENER.get().then_some(IoEvent {
-        process,
-        operation: Operation::Sync,
-        message: None,
-    }));
+    report(process, Operation::Sync);
+}
+
+pub(crate) fn report(process: ProcessId, operation: Operation) {
+    PENDING.set(HAS_LISTENER.get().then_some(IoEvent { process, operation, message: None }));
     deliver();
 }
 

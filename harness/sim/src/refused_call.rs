@@ -21,7 +21,8 @@ use crate::state::with_state;
 const NO_IO: &str = "A Tokio 1.x context was found, but IO is disabled";
 
 /// The same for `block_in_place` and for a nested `block_on`.
-const NEEDS_THREADS: [&str; 2] = [
+const NEEDS_THREADS: [&str; 3] = [
+    "cannot call `block_in_place`",
     "can call blocking only when running on the multi-threaded",
     "Cannot start a runtime from within a runtime",
 ];
@@ -96,7 +97,7 @@ impl Call {
             Call::Signal => {
                 "there are no signals. Wait for them in `main`, outside of the tested function"
             }
-            Call::Sleep => "it would stop all programs. Use `tokio::time::sleep`",
+            Call::Sleep => "`thread::sleep` would stop all programs. Use `tokio::time::sleep`",
             Call::Socket => {
                 "there are no sockets of the operating system and no name service. Use the client or the \
                  `Env` that the test passes to the program; a `Connector` connects clients of hyper \
@@ -176,8 +177,9 @@ pub(crate) fn observe_join(thread: libc::pthread_t) {
 /// a real process call it. So the test ends, but with a reason.
 pub(crate) fn explain_exit(status: i32) {
     let (_, caller) = find_caller(&Backtrace::force_capture().to_string());
-    let text = match on_run_thread(current::machine_name).filter(|_| crate::fork::is_run_process())
-    {
+    let pod = posix::with_system(|system| system.hostname()).flatten();
+    let name = pod.or_else(|| on_run_thread(current::machine_name));
+    let text = match name.filter(|_| crate::fork::is_run_process()) {
         Some(machine) => format!("{machine} called `process::exit({status})` at {caller}\n"),
         None => format!(
             "\nerror: the program under test calls `process::exit({status})` at {caller}, \
@@ -222,11 +224,17 @@ fn find_caller(backtrace: &str) -> (String, String) {
         // Without debug information, an overridden function has only the name that it has in C.
         None => function.contains("harness_sim::") || !function.contains("::"),
     };
+    let is_core = |(function, place): &(&str, Option<PathBuf>)| match place {
+        Some(place) => place.to_string_lossy().contains("/library/core/"),
+        None => function.starts_with("core::"),
+    };
     let mut functions = String::new();
     let mut last = "a library";
     let mut first_without_source = None;
-    // The first frames are those of this module.
-    for frame in frames.skip_while(|frame| !is_own(frame)).skip_while(is_own) {
+    // The first frames are those of this crate, with the combinators that it calls.
+    for frame in
+        frames.skip_while(|frame| !is_own(frame)).skip_while(|it| is_own(it) || is_core(it))
+    {
         let is_end = is_own(&frame);
         let (function, place) = frame;
         let place = place.map(|place| place.to_string_lossy().into_owned()).unwrap_or_default();

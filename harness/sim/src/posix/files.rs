@@ -68,6 +68,19 @@ pub(super) fn is_late_flush(fd: RawFd) -> bool {
         && OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(is_abandoned))
 }
 
+/// Lets the director inject a fault before a change. `fd` is the descriptor that it goes through, if any.
+pub(super) fn announce_change(fd: Option<RawFd>) {
+    let is_file =
+        |fd| OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(|it| it.is_open_as(fd)));
+    on_run_thread(|| {
+        if let Some(process) = current::process().filter(|_| !current::is_dead())
+            && fd.is_none_or(is_file)
+        {
+            io_events::report(process, io_events::Operation::FileChange);
+        }
+    });
+}
+
 /// Returns the result of a change that must not happen, because its process is dead.
 pub(super) fn discard_change() -> Option<Result<()>> {
     if !is_inside() || !on_run_thread(current::is_dead) {

@@ -110,6 +110,7 @@ impl Options {
             | (IPPROTO_TCP, libc::TCP_NODELAY)
             | (IPPROTO_IPV6, libc::IPV6_V6ONLY) => Some((number.ok_or(libc::EINVAL)? != 0).into()),
             (IPPROTO_TCP, libc::TCP_KEEPIDLE | libc::TCP_KEEPINTVL) => Some(within(32_767)?),
+            (IPPROTO_IP, libc::IP_TTL) if number.is_some_and(|it| it != -1) => Some(within(255)?),
             (IPPROTO_TCP, libc::TCP_KEEPCNT) => Some(within(127)?),
             (IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => {
                 Some(number.filter(|it| *it >= 0).ok_or(libc::EINVAL)?)
@@ -147,6 +148,7 @@ impl Options {
         value.map(|value| i32::from_le_bytes(*value)).unwrap_or(match (level, name) {
             (SOL_SOCKET, libc::SO_SNDBUF | libc::SO_RCVBUF) => 212_992,
             (SOL_SOCKET, libc::SO_RCVLOWAT | libc::SO_SNDLOWAT) => 1,
+            (IPPROTO_IP, libc::IP_MULTICAST_LOOP | libc::IP_MULTICAST_TTL) => 1,
             (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7200,
             (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
             (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,

@@ -4,11 +4,12 @@
 //! But hyper and tonic also create blocking sockets, and only later hand them to tokio. A socket is
 //! therefore *adopted*, which replaces it with a simulated one, as soon as it is:
 //!
-//! - bound or connected in non-blocking mode;
+//! - bound or connected in non-blocking mode, or asked for its UDP port in that mode, as by quinn;
 //! - aimed at a simulated host; or
 //! - registered with the run's runtime.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ffi::{c_int, c_ulong};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, RawFd};
@@ -18,7 +19,7 @@ use libc::{IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, sockaddr};
 
 use super::last_error;
 use super::sockets::kind;
-use crate::posix::{Result, is_director, is_inside, sockets};
+use crate::posix::{Result, is_director, is_inside, sockets, with_system};
 use crate::socket_abi::address::decode;
 use crate::state::with_state;
 
@@ -42,7 +43,12 @@ const OPTIONS: [(c_int, &[c_int]); 3] = [
 const BIND_ATTEMPTS: u32 = 100;
 const BIND_INTERVAL: Duration = Duration::from_millis(5);
 
+const RANDOM_PORT: &str = "the test has read the port of a `std::net` socket, which differs between runs; bind \
+                           it with `tokio::net`, or in a host";
+
 thread_local! {
+    /// The sockets whose port the real kernel has chosen, and whether the test has read it.
+    static RANDOM_PORTS: RefCell<BTreeMap<RawFd, bool>> = const { RefCell::new(BTreeMap::new()) };
     /// std's `connect_timeout` is a blocking call that uses non-blocking mode internally. Unlike
     /// socket2, it switches with `ioctl`.
     static SWITCHED_BY_IOCTL: Cell<Option<RawFd>> = const { Cell::new(None) };
@@ -58,9 +64,30 @@ pub(super) fn observe_ioctl(fd: RawFd, request: c_ulong) {
     }
 }
 
+/// Must precede the test's `getsockname` on a real socket.
+pub(super) fn observe_name(fd: RawFd) {
+    if RANDOM_PORTS.with_borrow(|ports| ports.contains_key(&fd))
+        && !(is_async(fd) && is_udp(fd) && adopt(fd).is_some())
+    {
+        RANDOM_PORTS.with_borrow_mut(|ports| ports.insert(fd, true));
+    }
+}
+
+/// A non-blocking listener can still be meant for real clients.
+fn is_udp(fd: RawFd) -> bool {
+    option(fd, SOL_SOCKET, libc::SO_TYPE).is_some_and(|it| it == libc::SOCK_DGRAM.to_ne_bytes())
+}
+
+fn is_async(fd: RawFd) -> bool {
+    is_director() && is_nonblocking(fd) && SWITCHED_BY_IOCTL.get() != Some(fd)
+}
+
 /// Binds a real socket by calling `real`. Returns `None` if it has adopted the socket instead.
 #[expect(clippy::disallowed_methods, reason = "waits for a real port")]
-pub(super) fn bind(fd: RawFd, real: impl Fn() -> c_int) -> Option<Result<()>> {
+pub(super) fn bind(fd: RawFd, address: &[u8], real: impl Fn() -> c_int) -> Option<Result<()>> {
+    let is_random = parse(address).is_some_and(|it| it.port() == 0);
+    RANDOM_PORTS
+        .with_borrow_mut(|it| if is_random { it.insert(fd, false) } else { it.remove(&fd) });
     if is_nonblocking(fd) && adopt(fd).is_some() {
         return None;
     }
@@ -78,8 +105,7 @@ pub(super) fn bind(fd: RawFd, real: impl Fn() -> c_int) -> Option<Result<()>> {
 
 /// Returns whether it has adopted a socket that is about to connect to `address`.
 pub(super) fn adopt_to_connect(fd: RawFd, address: &[u8]) -> bool {
-    let is_async = is_director() && is_nonblocking(fd) && SWITCHED_BY_IOCTL.get() != Some(fd);
-    if is_async { adopt(fd).is_some() } else { adopt_to_send(fd, address) }
+    if is_async(fd) { adopt(fd).is_some() } else { adopt_to_send(fd, address) }
 }
 
 /// Returns whether it has adopted a socket that is about to send to `address`.
@@ -98,7 +124,7 @@ pub(super) fn adopt(fd: RawFd) -> Option<()> {
     }
     let is_listening = number(libc::SO_ACCEPTCONN)? != 0;
     let is_nonblocking = is_nonblocking(fd);
-    let local = name(fd, libc::getsockname).filter(|it| it.port() != 0);
+    let local = address_after_adoption(fd);
     let mut options = Vec::new();
     for (level, names) in OPTIONS {
         options
@@ -117,6 +143,18 @@ pub(super) fn adopt(fd: RawFd) -> Option<()> {
         if is_listening { table.listen(id) } else { Ok(()) }
     });
     configured.ok()
+}
+
+/// Replaces a random port with 0, unless the test already knows it.
+fn address_after_adoption(fd: RawFd) -> Option<SocketAddr> {
+    let is_known = RANDOM_PORTS.with_borrow_mut(|ports| ports.remove(&fd));
+    let mut local = name(fd, libc::getsockname).filter(|it| it.port() != 0)?;
+    match is_known {
+        Some(true) => _ = with_system(|system| system.warn(RANDOM_PORT.to_owned())),
+        Some(false) => local.set_port(0),
+        None => {}
+    }
+    Some(local)
 }
 
 fn is_nonblocking(fd: RawFd) -> bool {

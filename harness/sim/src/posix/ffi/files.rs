@@ -9,7 +9,9 @@ use std::path::Path;
 use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TRUNC};
 
 use super::{count, fail, status};
-use crate::posix::files::{discard_change, discard_removal, is_late_flush, sync, track};
+use crate::posix::files::{
+    announce_change, discard_change, discard_removal, is_late_flush, sync, track,
+};
 use crate::posix::{is_inside, with_system};
 
 type Name = *const c_char;
@@ -67,6 +69,7 @@ overrides! {
 
     fn rename(from: Name, to: Name) -> c_int {
         let from = locate(from)?;
+        announce_change(None);
         change(to, |to| rename::real(from.as_ptr(), to))
     }
 
@@ -131,6 +134,9 @@ fn as_path(path: &CStr) -> &Path {
 
 unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> Option<c_int> {
     let path = locate(path)?;
+    if flags & (O_CREAT | O_TRUNC) != 0 {
+        announce_change(None);
+    }
     if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0
         && let Some(result) = discard_change()
     {
@@ -151,6 +157,7 @@ unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> 
 
 unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {
     let path = locate(path)?;
+    announce_change(None);
     let discarded = discard_removal(as_path(&path));
     Some(discarded.map_or_else(|| unlinkat::real(directory, path.as_ptr(), flags), status))
 }
@@ -160,6 +167,7 @@ pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<i
     if !is_inside() || fd <= libc::STDERR_FILENO {
         return None;
     }
+    announce_change(Some(fd));
     let discarded = if is_late_flush(fd) { Some(Ok(())) } else { discard_change() };
     discarded.map(|result| count(result.map(|()| size())))
 }

@@ -7,7 +7,7 @@ use libc::{AF_INET, AF_INET6, O_NONBLOCK, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOC
 
 use super::{Output, director, fail, slice, status};
 use crate::posix::sockets::{self, DRIVER, Socket, blocking_call, call, is_simulated};
-use crate::posix::{Result, is_director, is_inside};
+use crate::posix::{Result, files, is_director, is_inside};
 use crate::refused_call::{Call, deny, refuse};
 use crate::socket_abi::Kind;
 use crate::socket_abi::address::{decode, encode};
@@ -20,7 +20,8 @@ overrides! {
     fn bind(fd: c_int, address: *const u8, length: u32) -> c_int {
         if !is_simulated(fd) {
             let real = || bind::real(fd, address, length);
-            if let Some(result) = is_director().then(|| director::bind(fd, real))? {
+            let bind = || director::bind(fd, slice(address, length as usize), real);
+            if let Some(result) = is_director().then(bind)? {
                 return Some(status(result));
             }
         }
@@ -57,6 +58,9 @@ overrides! {
     }
 
     fn getsockname(fd: c_int, start: *mut u8, length: *mut u32) -> c_int {
+        if is_director() && !is_simulated(fd) {
+            director::observe_name(fd);
+        }
         is_simulated(fd).then(|| name(fd, Output { start, length }, |it| Ok(it.local)))
     }
 
@@ -76,7 +80,16 @@ overrides! {
     }
 
     fn fcntl(fd: c_int, command: c_int, value: usize) -> c_int {
-        is_simulated(fd).then(|| control(fd, command, value as c_int).unwrap_or_else(fail))
+        if is_simulated(fd) {
+            return Some(control(fd, command, value as c_int).unwrap_or_else(fail));
+        }
+        // A duplicate keeps a file's lock after the original is closed.
+        let is_duplicate = is_inside() && matches!(command, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC);
+        let duplicate = is_duplicate.then(|| fcntl::real(fd, command, value))?;
+        if duplicate >= 0 {
+            files::track(duplicate);
+        }
+        Some(duplicate)
     }
 
     fn ioctl(fd: c_int, request: c_ulong, value: *mut c_int) -> c_int {

@@ -186,7 +186,14 @@ impl Table {
     ) -> Option<SocketAddr> {
         if !to.ip().is_loopback() {
             let server = forward(from, to, false, None)?;
-            return Some(self.listener(server.ip(), server).unwrap_or(server));
+            let listener = self.listener(server.ip(), server);
+            let private = SocketAddr::from((Ipv4Addr::LOCALHOST, server.port()));
+            if listener.is_none() && self.listener(server.ip(), private).is_some() {
+                let warning =
+                    format!("a server on {private} is unreachable from other hosts; bind 0.0.0.0");
+                with_system(|system| system.warn(warning));
+            }
+            return Some(listener.unwrap_or(server));
         }
         // A listener from an `Env` is not in this table.
         let own = SocketAddr::new(from, to.port());
