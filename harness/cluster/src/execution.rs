@@ -68,6 +68,8 @@ impl Builder {
                 Ok(())
             };
             LocalSet::new().run_until(self.supervise(sim, world, test.boxed_local())).await;
+            #[cfg(feature = "kubernetes")]
+            sim.log_pod_problems();
             let transcript = Transcript::new(sim, replay);
             let trace = sim.take_trace();
             let result = match sim.leave() {

@@ -110,12 +110,15 @@ pub(crate) enum Effect {
 }
 
 impl Entry {
-    fn line(&self, faults: &[FaultReport]) -> String {
-        let has_effect = match &self.effect {
+    pub fn has_effect(&self, faults: &[FaultReport]) -> bool {
+        match &self.effect {
             Effect::Known(has_effect) => *has_effect,
             Effect::Counted(ids) => faults.iter().any(|it| it.effects > 0 && ids.contains(&it.id)),
-        };
-        format!("{}{}\n", self.text, if has_effect { "" } else { " (no effect)" })
+        }
+    }
+
+    fn line(&self, faults: &[FaultReport]) -> String {
+        format!("{}{}\n", self.text, if self.has_effect(faults) { "" } else { " (no effect)" })
     }
 }
 

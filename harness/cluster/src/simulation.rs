@@ -127,7 +127,8 @@ impl Sim {
 
     /// Calls `check` every 250 ms until it succeeds, and returns its value.
     ///
-    /// `check` has to return an error rather than assert, because any panic fails the test.
+    /// `check` has to return an error rather than assert, because any panic fails the test. Any `Ok` is
+    /// a success, even `Ok(false)`. An attempt can use up the whole limit, so give requests a timeout.
     ///
     /// # Errors
     /// The last attempt's error, once `limit` has passed.

@@ -51,9 +51,7 @@ impl Sim {
     pub(crate) fn describe_waits(self) -> String {
         let state = self.state();
         let mut units = state.units.borrow().clone();
-        units.retain(|it| {
-            it.process().is_alive() && state.envs.borrow().contains_key(&Some(it.process().id))
-        });
+        units.retain(|it| it.process().is_alive() && self.runs_user_code(it.process().id));
         // The test usually waits for a client.
         units.sort_by_key(|unit| !unit.is_client());
         let mut text = String::new();

@@ -41,10 +41,22 @@ pub(crate) struct Pod {
     pub namespace: String,
     pub labels: BTreeMap<String, String>,
     pub hostname: String,
+    /// The text of its `/etc/hosts`.
+    pub hosts: String,
     pub ip: IpAddr,
     pub variables: BTreeMap<String, String>,
     /// A nested mount comes after the one that contains it.
     pub mounts: Vec<Mount>,
+}
+
+impl Pod {
+    pub fn look_up(&self, name: &str) -> Option<IpAddr> {
+        self.hosts.lines().find_map(|line| {
+            let mut words = line.split_whitespace();
+            let ip = words.next()?.parse().ok()?;
+            words.any(|word| word == name).then_some(ip)
+        })
+    }
 }
 
 #[derive(Clone)]
@@ -152,6 +164,10 @@ impl Sim {
         true
     }
 
+    pub(crate) fn runs_user_code(self, process: usize) -> bool {
+        self.state().envs.borrow().contains_key(&Some(process))
+    }
+
     pub(crate) fn unit_of(self, process: usize) -> Option<Rc<Unit>> {
         self.state().processes.borrow().get(&process).cloned()
     }
@@ -187,8 +203,8 @@ impl Sim {
                     }
                 }
             }
-            Exit::Returned(Ok(())) if unit.launch.is_some() => {
-                self.log_detail(format!("{label} returned, which stops its tasks"));
+            Exit::Returned(Ok(())) if !unit.is_client() => {
+                self.log_detail(format!("{} returned, which stops its tasks", unit.label()));
             }
             Exit::Crashed(message) => self.fail(format!("{label} panicked: {message}")),
             Exit::Unsupported(why) => self.fail(format!("{label}: {why}")),

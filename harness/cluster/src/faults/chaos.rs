@@ -95,8 +95,9 @@ impl Sim {
     pub fn chaos(self, target: impl Into<Target>, kinds: &[Chaos]) -> ActiveFault {
         assert!(!kinds.is_empty(), "chaos needs at least one kind of fault");
         let (target, kinds) = (self.checked(target), kinds.to_vec());
-        let entry = self.log(format!("chaos on {target}"), Effect::Known(false));
-        if self.state().injector.is_some() {
+        let is_scheduled = self.state().injector.is_some();
+        let entry = self.log(format!("chaos on {target}"), Effect::Known(is_scheduled));
+        if is_scheduled {
             self.open_window(entry, target, kinds);
             return self.activate(entry, Lasting::Scheduled);
         }

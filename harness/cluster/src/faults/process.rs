@@ -37,13 +37,24 @@ impl Sim {
     ) -> impl Future<Output = ()> + use<T> {
         let target = self.checked(target);
         let mut units = self.units_of(&target);
+        units.iter().for_each(|unit| unit.is_stopping.set(true));
         units.retain(|unit| unit.process().is_alive());
         self.log(format!("terminate {target}"), Effect::Known(!units.is_empty()));
-        units.iter().for_each(|unit| unit.is_stopping.set(true));
         let stops = join_all(units.iter().map(|it| self.stop_gracefully(it.process(), grace)));
         let stops = stops.map(drop).boxed().shared();
         self.world.spawn(stops.clone());
         stops
+    }
+
+    pub(crate) fn request_stop(self, process: &Process) {
+        let runs_user_code = process.is_alive() && self.runs_user_code(process.id);
+        self.world.terminate(process);
+        if runs_user_code && !process.is_alive() {
+            let label = self.process_label(process.id);
+            self.log_detail(format!(
+                "{label} is killed at once, because it does not await `Env::terminated`"
+            ));
+        }
     }
 
     pub(crate) fn stop_gracefully(
@@ -51,7 +62,7 @@ impl Sim {
         process: Process,
         grace: Duration,
     ) -> impl Future<Output = ()> {
-        self.world.terminate(&process);
+        self.request_stop(&process);
         async move {
             _ = timeout(grace, process.exited()).await;
             self.world.kill(&process);

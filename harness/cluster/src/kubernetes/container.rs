@@ -46,7 +46,7 @@ impl Instance for Container {
     }
 
     fn terminate(&self) {
-        self.sim.world.terminate(&self.process);
+        self.sim.request_stop(&self.process);
     }
 
     fn kill(&self) {

@@ -50,6 +50,12 @@ impl NodeEngine {
                 function.name
             ));
         }
+        if config.directory.is_some() {
+            sim.warn(format!(
+                "the function for {} does not run in its `workingDir`",
+                function.name
+            ));
+        }
         let object = &config.pod.object;
         let pod = self.describe(config, function.name)?;
         let mut sandboxes = self.sandboxes.lock();
@@ -78,6 +84,7 @@ impl NodeEngine {
             namespace: accessors::namespace(object).to_owned(),
             labels: accessors::labels(object),
             hostname: config.pod.hostname.clone(),
+            hosts: config.pod.hosts.clone(),
             ip: config.pod.ip,
             variables: config.variables.clone(),
             mounts: mounts.collect::<io::Result<_>>()?,

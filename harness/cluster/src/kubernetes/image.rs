@@ -45,19 +45,4 @@ impl Sim {
         let is_deployed = state.images.borrow().contains_key(image);
         state.functions.borrow().iter().rfind(matches).filter(|_| !is_deployed).cloned()
     }
-
-    /// Fails the run if a function never ran. Its pods would be ready anyway, and the test could pass.
-    pub(crate) fn check_images(self) {
-        let state = self.state();
-        let units = state.processes.borrow();
-        let used = Vec::from_iter(units.values().filter_map(|it| it.pod.as_ref()?.image.as_ref()));
-        if let Some(unused) =
-            state.kubernetes.functions.borrow().iter().find(|it| !used.contains(&&it.name))
-        {
-            self.fail(format!(
-                "no container has run the image {:?}; check its name, and the pods' status with `sim.kubectl()`",
-                unused.name
-            ));
-        }
-    }
 }

@@ -88,7 +88,7 @@ impl Kubectl {
 
     pub(super) async fn apply_object(&self, object: &Value) -> Result {
         let collection = self.collection(object).await?;
-        let written = match self.client.create(&collection, object).await {
+        let written = match self.create(&collection, object).await {
             Err(error) if error.is_already_exists() => {
                 self.client
                     .patch_merge(&format!("{collection}/{}", accessors::name(object)), object)
@@ -113,6 +113,20 @@ impl Kubectl {
             self.sim.state().names.borrow_mut().entry(dns::name(object)).or_default();
         }
         Ok(())
+    }
+
+    /// Warns about unknown fields, which kubectl would reject.
+    async fn create(&self, collection: &str, object: &Value) -> Result<Value, rest_client::Error> {
+        let strict = format!("{collection}?fieldValidation=Strict");
+        let rejection = match self.client.create(&strict, object).await {
+            Err(error) if error.code() == Some(400) => error,
+            result => return result,
+        };
+        let result = self.client.create(collection, object).await;
+        if result.as_ref().err().is_none_or(rest_client::Error::is_already_exists) {
+            self.sim.warn(format!("{}: {}", accessors::name(object), rejection.message()));
+        }
+        result
     }
 
     /// Finds the path of an object's collection through discovery.

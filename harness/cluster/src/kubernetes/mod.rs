@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod client_settings;
 mod container;
+mod diagnosis;
 mod dns;
 mod engine;
 mod image;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use mini_apiserver::cluster::services::{Balancer, Flow, Objects};
-use mini_apiserver::rest_client::informer::Informer;
+use mini_apiserver::rest_client::informer::{Informer, Store};
 use mini_apiserver::rest_client::{Client, Identity, accessors};
 use mini_apiserver::tls::Acceptor;
 use serde_json::Value;
@@ -21,7 +21,9 @@ const NAME: &str = "kube-proxy";
 const POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
 
 pub(super) struct Proxy {
-    objects: Objects,
+    pub objects: Objects,
+    /// Only for failure reports.
+    pub replica_sets: Store,
     balancer: Balancer,
 }
 
@@ -63,13 +65,16 @@ impl Sim {
         let client = Client::new(&env, NAME, server, Identity::User("admin".to_owned()));
         let policies = Informer::start(&env, &tasks, &client, POLICIES);
         policies.subscribe(move |change| self.warn_of_policy(change.object()));
+        let replica_sets =
+            Informer::start(&env, &tasks, &client, "/apis/apps/v1/replicasets").store;
         let informers = Objects::watch(&env, &tasks, server);
         join_all(informers.iter().map(Informer::synced)).await;
         let balancer = Balancer::new(move |stream| self.world.rng(stream));
-        self.state()
-            .kubernetes
-            .proxy
-            .replace(Some(Proxy { objects: Objects::new(informers), balancer }));
+        self.state().kubernetes.proxy.replace(Some(Proxy {
+            objects: Objects::new(informers),
+            replica_sets,
+            balancer,
+        }));
         serve_tls(env, acceptor, server).await.map_err(|error| error.to_string())
     }
 

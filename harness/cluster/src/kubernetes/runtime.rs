@@ -54,6 +54,7 @@ impl Runtime for Functions {
             namespace: pod.namespace,
             labels: [("app".to_owned(), service.clone())].into(),
             hostname: pod.name.clone(),
+            hosts: String::new(),
             name: pod.name,
             ip: pod.ip,
             variables: pod.env,

@@ -51,7 +51,8 @@ impl Sim {
             (*name == *pod.map_or(&env.identity().machine, |it| &it.hostname)).then(|| env.ip());
         let localhost =
             if state.config.simulates_os { Ipv4Addr::LOCALHOST.into() } else { env.ip() };
-        if let Some(ip) = local(name, localhost).or(own) {
+        if let Some(ip) = local(name, localhost).or(own).or_else(|| pod?.look_up(&normalise(name)))
+        {
             return Lookup::Found(vec![ip]);
         } else if self.fails_lookup(caller.as_deref(), &env.identity().machine) {
             return Lookup::Failed;

@@ -25,6 +25,8 @@ const OVERLAP_DELAY: Duration = Duration::from_millis(100);
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The seconds into a window that are points even for a victim without any I/O.
 const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
+/// A fault this close to the end of chaos comes after the test's work.
+const LAST_MOMENT: Duration = Duration::from_millis(2);
 const BASELINE_POINTS_MAX: usize = 2000;
 const RECOVERY_POINTS_MAX: usize = 100;
 
@@ -33,6 +35,8 @@ const RECOVERY_POINTS_MAX: usize = 100;
 pub(crate) struct Trace {
     /// When each fault started, since the start of chaos.
     pub(super) starts: Vec<Option<Duration>>,
+    /// Whether any of them stopped a program, or affected a packet, a disk or a clock.
+    pub(super) has_effect: bool,
     /// All points of a run without faults, or those during a single fault and its recovery.
     pub(super) points: Vec<Point>,
     /// The number of calls, including the repeats.
@@ -62,8 +66,8 @@ impl Trace {
     pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {
         let fault = &schedule.faults[self.starts.iter().position(Option::is_none)?];
         Some(format!(
-            "the pinned fault \"{fault}\" did not occur. The test no longer reaches this point, or no \
-             `chaos` call allows the fault there; search again without the schedule"
+            "the pinned fault \"{fault}\" did not occur. A name is wrong, the test no longer reaches this \
+             point, or no `chaos` call allows the fault there; search again without the schedule"
         ))
     }
 }
@@ -75,6 +79,8 @@ pub(crate) struct Injector {
     windows: RefCell<BTreeMap<usize, Window>>,
     /// By the fault's index.
     active: RefCell<BTreeMap<usize, Active>>,
+    /// The log entries of the faults that have started.
+    entries: RefCell<Vec<usize>>,
     calls: RefCell<Counter>,
     /// `None` while no points are recorded.
     ranker: RefCell<Option<Ranker>>,
@@ -115,6 +121,7 @@ impl Injector {
             start: OnceCell::new(),
             windows: RefCell::default(),
             active: RefCell::default(),
+            entries: RefCell::default(),
             calls: RefCell::default(),
             ranker: RefCell::new(schedule.faults.is_empty().then(Ranker::default)),
             trace: RefCell::new(Trace {
@@ -148,6 +155,10 @@ impl Injector {
 
     fn on_io(&self, sim: Sim, event: &IoEvent) {
         if self.ranker.borrow().is_none() && !self.trace.borrow().starts.contains(&None) {
+            return;
+        }
+        // A kubelet also writes real files, but only to provide volumes.
+        if event.operation == Operation::FileChange && !sim.runs_user_code(event.process) {
             return;
         }
         let exposures =
@@ -239,9 +250,9 @@ impl Injector {
         }
         self.trace.borrow_mut().starts[index] = Some(self.now(sim));
         let strength = |bound| if fault.action == Action::ClockBack { 0 } else { bound - 1 };
+        self.entries.borrow_mut().push(sim.state().entries.borrow().len());
         let undo = victim.clone().inject(sim, fault.action.kind(), request, strength);
         self.active.borrow_mut().insert(index, Active { window: *window, undo });
-        sim.mark_effective(*window);
         self.restart_recording();
         sim.after(OVERLAP_DELAY, move |injector| {
             injector.record_all(sim, Moment::DuringPrevious);
@@ -266,7 +277,9 @@ impl Injector {
 }
 
 fn call_of(sim: Sim, event: &IoEvent) -> Call {
-    let Some(message) = &event.message else { return Call::Sync };
+    let Some(message) = &event.message else {
+        return if event.operation == Operation::Sync { Call::Sync } else { Call::FileChange };
+    };
     let peer = sim.unit_of(message.peer).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
     if event.operation == Operation::Write { Call::WriteTo(peer) } else { Call::ReadFrom(peer) }
 }
@@ -332,6 +345,13 @@ impl Sim {
         if !injector.windows.borrow().is_empty() {
             trace.length = injector.now(self);
         }
+        let state = self.state();
+        let log = state.entries.borrow();
+        let faults = self.world.faults();
+        trace.has_effect = injector.entries.borrow().iter().any(|it| log[*it].has_effect(&faults));
+        trace.points.retain(|it| {
+            matches!(it.moment, Moment::Call(..)) || it.at + LAST_MOMENT < trace.length
+        });
         trace.points.sort_by_key(|point| point.rank.level);
         trace.points.truncate(if trace.starts.is_empty() {
             BASELINE_POINTS_MAX

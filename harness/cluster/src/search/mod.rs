@@ -37,7 +37,7 @@ impl Builder {
     /// when, and the search decides where.
     ///
     /// After a baseline without those faults, it tries one fault at each distinct point where a target
-    /// sends, receives or syncs, then pairs of faults, and then random schedules with other seeds.
+    /// sends, receives, changes a file or syncs, then pairs of faults, and then random schedules with other seeds.
     /// Some runs also split socket reads, and make tasks yield at tokio's locks.
     ///
     /// Each run gets its own process, so statics do not leak between runs. For that, the test binary is

@@ -164,11 +164,13 @@ fn is_instant(point: &Point, action: Action) -> bool {
     point.is_pod && action == Action::Kill
 }
 
-/// Gradual faults depend less on the exact call, and a power loss differs from a kill mostly at syncs.
+/// Gradual faults depend less on the exact call. A power loss differs from a kill mostly at a sync, and
+/// after a read, which leaves the peer waiting.
 fn penalty(action: Action, moment: &Moment) -> u32 {
     match (action, moment) {
         (Action::Kill | Action::Pause | Action::Isolate | Action::LoseReply, _) => 0,
-        (_, Moment::Time(_)) | (Action::PowerOff, Moment::Call(_, Call::Sync)) => 0,
+        (_, Moment::Time(_))
+        | (Action::PowerOff, Moment::Call(_, Call::Sync | Call::ReadFrom(_))) => 0,
         (Action::PowerOff, _) => 1,
         _ => 3,
     }

@@ -55,6 +55,8 @@ pub(super) enum Call {
     WriteTo(String),
     ReadFrom(String),
     Sync,
+    /// The fault comes before this call, and after all others.
+    FileChange,
 }
 
 /// A kind of chaos with a fixed strength.
@@ -150,6 +152,9 @@ impl Display for Fault {
         match &self.moment {
             Moment::Time(Duration::ZERO) => f.write_str(AT_START)?,
             Moment::Time(time) => write!(f, "after {} of chaos", duration_text(*time))?,
+            Moment::Call(nth, call @ Call::FileChange) => {
+                write!(f, "before its {} {call}", ordinal(*nth))?
+            }
             Moment::Call(nth, call) => write!(f, "after its {} {call}", ordinal(*nth))?,
             Moment::DuringPrevious => f.write_str(DURING_PREVIOUS)?,
         }
@@ -167,6 +172,7 @@ impl Display for Call {
             Call::WriteTo(peer) => write!(f, "write to {peer}"),
             Call::ReadFrom(peer) => write!(f, "read from {peer}"),
             Call::Sync => f.write_str("sync"),
+            Call::FileChange => f.write_str("file change"),
         }
     }
 }
@@ -244,6 +250,7 @@ fn parse_moment(words: &[&str]) -> Option<Moment> {
         ["after", "its", nth, "write", "to", peer] => (nth, Call::WriteTo(peer.to_owned())),
         ["after", "its", nth, "read", "from", peer] => (nth, Call::ReadFrom(peer.to_owned())),
         ["after", "its", nth, "sync"] => (nth, Call::Sync),
+        ["before", "its", nth, "file", "change"] => (nth, Call::FileChange),
         ["after", time, "of", "chaos"] => return parse_duration(time).map(Moment::Time),
         _ if words.join(" ") == AT_START => return Some(Moment::Time(Duration::ZERO)),
         _ => return (words.join(" ") == DURING_PREVIOUS).then_some(Moment::DuringPrevious),
@@ -274,7 +281,8 @@ mod tests {
         let calls = prop_oneof![
             names().prop_map(Call::WriteTo),
             names().prop_map(Call::ReadFrom),
-            Just(Call::Sync)
+            Just(Call::Sync),
+            Just(Call::FileChange)
         ];
         let moments = prop_oneof![
             durations().prop_map(Moment::Time),

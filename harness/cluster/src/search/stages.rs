@@ -20,9 +20,11 @@ const SINGLES_SHARE: usize = 50;
 const PAIRS_SHARE: usize = 60;
 /// The share of variations if no fault is possible.
 const ONLY_VARIATIONS_SHARE: usize = 20;
+/// Fewer runs than this all go to faults.
+const TINY_BUDGET: usize = 5;
 
-const NOTHING_INJECTED: &str = "the search injected no fault. Call `sim.chaos(target, kinds)` before the part \
-                                of the test in which the target is running, and allow at least 2 runs";
+const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
+                                before the target does its work, and allow at least 2 runs";
 
 pub(super) struct Task {
     /// If set, only this schedule runs.
@@ -80,8 +82,8 @@ impl Searcher<'_> {
         let baseline = self.baseline()?;
         let has_points = !baseline.trace.points.is_empty();
         let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
-        // Rounding down leaves a tiny budget to the faults.
-        self.summary.variations = self.remaining() * share / 100;
+        self.summary.variations =
+            if self.task.budget < TINY_BUDGET { 0 } else { self.share(share) };
         self.run(&plan::variations(base, *seed, self.summary.variations))?;
         if has_points {
             self.inject(&baseline.trace)?;
@@ -154,7 +156,7 @@ impl Searcher<'_> {
 
     fn count(&mut self, trial: &Trial) {
         self.summary.runs += 1;
-        self.has_injected |= trial.trace.starts.iter().any(Option::is_some);
+        self.has_injected |= trial.trace.has_effect;
         for warning in &trial.warnings {
             if !self.warnings.contains(warning) {
                 self.warnings.push(warning.clone());

@@ -42,7 +42,7 @@ impl Display for Search {
         writeln!(f, "no failure in {runs} runs")?;
         writeln!(
             f,
-            "  baseline: {calls} reads, writes and syncs; {points} fault points after skipping repeats"
+            "  reads, writes and syncs in the baseline: {calls}; fault points without repeats: {points}"
         )?;
         writeln!(f, "  single faults: {singles}; pairs: {pairs}; random schedules: {random}")?;
         write!(f, "  without faults, but with split reads and yields at locks: {variations}")?;

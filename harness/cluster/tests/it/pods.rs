@@ -231,7 +231,7 @@ fn what_is_not_modelled_is_reported() {
 apiVersion: v1
 kind: Pod
 metadata: {name: app}
-spec: {containers: [{name: a, image: app, args: [-v], readinessProbe: {exec: {command: [ls]}}}]}
+spec: {containers: [{name: a, image: app, args: [-v], workingDir: /, prots: [], readinessProbe: {exec: {command: [ls]}}}]}
 ";
     let run = |image| {
         sim().nodes(1).try_run(async move |sim| {
@@ -241,10 +241,64 @@ spec: {containers: [{name: a, image: app, args: [-v], readinessProbe: {exec: {co
             Ok(())
         })
     };
-    insta::assert_snapshot!(run("app").unwrap().warnings().join("\n"), @"
+    insta::assert_snapshot!(run("app").unwrap().warnings().join("\n"), @r#"
     the NetworkPolicy deny is not enforced; use `partition` to block traffic
+    app: Pod in version "v1" cannot be handled as a Pod: strict decoding error: unknown field "spec.containers[0].prots"
     the function for app does not receive its container's arguments
+    the function for app does not run in its `workingDir`
     the Readiness command `ls` is not run, and counts as successful
-    ");
+    "#);
     assert!(run("ap").unwrap_err().message.contains("no container has run the image \"ap\""));
+}
+
+#[test]
+fn failure_says_why_pods_are_not_ready() {
+    const MANIFESTS: &str = "
+{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: app, envFrom: [{secretRef: {name: keys}}]}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: b}, spec: {nodeSelector: {disk: ssd}, containers: [{name: a, image: app}]}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: c}
+spec:
+  selector: {matchLabels: {app: c}}
+  template: {metadata: {labels: {app: c}}, spec: {serviceAccountName: nobody, containers: [{name: a, image: app}]}}
+";
+    let failure = sim().nodes(1).try_run(async |sim| -> Result {
+        sim.image("app", echo);
+        sim.kubectl().apply(MANIFESTS).await?;
+        sleep(secs(5)).await;
+        Err("no response".into())
+    });
+    let report = failure.unwrap_err().to_string();
+    for cause in ["no container has run", "\"keys\"", "b is not ready: Unschedulable", "\"nobody\""]
+    {
+        assert!(report.contains(cause), "{cause}: {report}");
+    }
+}
+
+#[test]
+fn pod_resolves_the_names_in_its_hosts_file() {
+    const POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: db-0}
+spec:
+  hostname: db-0
+  subdomain: db
+  hostAliases: [{ip: 127.0.0.1, hostnames: [cache]}]
+  containers: [{name: a, image: db}]
+";
+    sim().nodes(1).run(async |sim| {
+        sim.image("db", async |env| {
+            let own = TcpListener::bind("db-0.db.default.svc.cluster.local:80").await?;
+            assert_eq!(own.local_addr()?.ip(), env.ip());
+            assert!(lookup_host("cache:0").await?.all(|it| it.ip().is_loopback()));
+            pending().await
+        });
+        sim.kubectl().apply(POD).await?;
+        sleep(secs(5)).await;
+        Ok(())
+    });
 }

@@ -34,7 +34,9 @@ fn crash_releases_file_locks() {
             sim.host("db", async move |_| {
                 let file = open()?;
                 assert!(lock(&file));
-                hold(file, sim.seed() == 0).await
+                let duplicate = file.try_clone()?;
+                drop(file);
+                hold(duplicate, sim.seed() == 0).await
             });
             for _ in 0..3 {
                 sleep(secs(1)).await;
@@ -119,4 +121,17 @@ fn termination_waits_for_a_handler_up_to_the_grace_period() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn termination_cancels_a_pending_restart() {
+    let run = sim().run(async |sim| {
+        sim.restart_on_error("db");
+        sim.host("db", async |_| Err("broken".into()));
+        sleep(millis(500)).await;
+        sim.terminate("db", secs(1)).await;
+        sleep(secs(5)).await;
+        Ok(())
+    });
+    assert_eq!(run.to_string().matches("broken").count(), 1);
 }

@@ -153,7 +153,7 @@ fn kill_between_two_synced_files_is_found() {
         Ok(())
     }
     for is_job in [false, true] {
-        let failure = sim().try_search(async |sim| {
+        let test = async |sim: Sim| {
             sim.host("db", async move |_| {
                 let directory = sim.dir("db");
                 if is_job {
@@ -165,12 +165,31 @@ fn kill_between_two_synced_files_is_found() {
             sim.chaos("db", &[Chaos::Kill]);
             sleep(secs(60)).await;
             Ok(())
-        });
-        assert_eq!(
-            failure.unwrap_err().schedule().to_string(),
-            "kill db after its 1st sync, for 500ms"
-        );
+        };
+        assert_eq!(sim().try_search(test).unwrap_err().schedule().fault_count(), 1);
+        let at_sync = sim().schedule("kill db after its 1st sync, for 500ms").try_run(test);
+        assert!(at_sync.unwrap_err().message.starts_with("db panicked"));
     }
+}
+
+#[test]
+fn truncated_file_is_found_unless_it_is_renamed_into_place() {
+    let search = |first_name: &'static str| {
+        sim().budget(30).try_search(async move |sim| {
+            sim.host("db", async move |_| {
+                let [first, state] = [first_name, "state"].map(|it| sim.dir("db").join(it));
+                assert!(!state.exists() || std::fs::read(&state)? == b"saved");
+                tokio::fs::write(&first, "saved").await?;
+                Ok(std::fs::rename(first, state)?)
+            });
+            sim.chaos("db", &[Chaos::Kill]);
+            sleep(secs(60)).await;
+            Ok(())
+        })
+    };
+    let schedule = search("state").unwrap_err().schedule().to_string();
+    assert_eq!(schedule, "kill db before its 2nd file change, for 500ms");
+    assert_eq!(search("state.new").unwrap().runs, 30);
 }
 
 #[test]
@@ -222,10 +241,10 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     });
     insta::assert_snapshot!(search, @r"
     no failure in 60 runs
-      baseline: 2 reads, writes and syncs; 3 fault points after skipping repeats
-      single faults: 29 of 54; pairs: 18 of 674; random schedules: 11
-      without faults, but with split reads and yields at locks: 1
-      not tried: 681; raise `budget` or ANATOMY_SCHEDULES for more
+      reads, writes and syncs in the baseline: 2; fault points without repeats: 3
+      single faults: 29 of 54; pairs: 17 of 672; random schedules: 11
+      without faults, but with split reads and yields at locks: 2
+      not tried: 680; raise `budget` or ANATOMY_SCHEDULES for more
     ");
 }
 
@@ -243,4 +262,20 @@ fn unusable_test_does_not_pass() {
         Ok(())
     });
     assert!(varying.unwrap_err().message.contains("not deterministic"));
+}
+
+#[test]
+fn faults_without_an_effect_do_not_pass() {
+    for (kind, length) in [(Chaos::Kill, 0), (Chaos::SlowDisk, 5), (Chaos::Partition, 5)] {
+        let result = sim().budget(9).try_search(async |sim| {
+            sim.host("a", echo);
+            sim.chaos("a", &[kind]);
+            sleep(secs(length)).await;
+            Ok(())
+        });
+        assert!(
+            result.unwrap_err().message.starts_with("the search injected no fault"),
+            "{kind:?}"
+        );
+    }
 }

@@ -263,3 +263,37 @@ fn shared_client_gives_a_warning() {
         }
     }
 }
+
+#[test]
+fn std_socket_of_the_test_gets_a_repeatable_port_or_a_warning() {
+    let runs = sim().sweep([0; 2], async |_| {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+        listener.set_nonblocking(true)?;
+        let udp = std::net::UdpSocket::bind("127.0.0.1:0")?;
+        socket2::SockRef::from(&udp).set_nonblocking(true)?;
+        Ok([udp.local_addr()?, TcpListener::from_std(listener)?.local_addr()?])
+    });
+    assert!(runs[0].value == runs[1].value && runs[0].warnings().is_empty());
+
+    let run = sim().run(async |_| {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?;
+        listener.set_nonblocking(true)?;
+        let _listener = TcpListener::from_std(listener)?;
+        Ok(TcpStream::connect(address).await?.peer_addr()? == address)
+    });
+    assert!(run.value && run.warnings()[0].contains("differs between runs"));
+}
+
+#[test]
+fn server_on_loopback_gives_a_warning() {
+    let run = sim().run(async |sim| {
+        sim.host("web", async |_| {
+            let _listener = TcpListener::bind("127.0.0.1:80").await?;
+            pending().await
+        });
+        sleep(secs(1)).await;
+        Ok(TcpStream::connect("web:80").await.is_err())
+    });
+    assert!(run.value && run.warnings()[0].ends_with("bind 0.0.0.0"));
+}
