@@ -18,6 +18,7 @@ mod search_processes;
 mod seeds;
 mod sockets;
 mod strictness;
+mod tickets;
 mod timers;
 mod tutorial;
 

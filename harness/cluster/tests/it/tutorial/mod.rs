@@ -1,8 +1,8 @@
-//! The examples of docs/library/tutorial.md and the README.
+//! The examples of docs/library and the README.
 
 mod cluster;
+mod rollout;
 mod shop;
-mod tickets;
 
 fn rust_blocks(page: &str) -> Vec<&str> {
     page.split("```").filter_map(|block| block.strip_prefix("rust\n")).collect()
@@ -10,7 +10,8 @@ fn rust_blocks(page: &str) -> Vec<&str> {
 
 #[test]
 fn tutorial_shows_these_tests() {
-    let files = [include_str!("cluster.rs"), include_str!("tickets.rs"), include_str!("shop.rs")];
+    let payments = include_str!("../../../../../tests/etcd-client/payments.rs");
+    let files = [include_str!("cluster.rs"), payments, include_str!("shop.rs")];
     assert_eq!(rust_blocks(include_str!("../../../../../docs/library/tutorial.md")), files);
 }
 
@@ -18,4 +19,11 @@ fn tutorial_shows_these_tests() {
 fn readme_shows_a_reproduction() {
     let shown = rust_blocks(include_str!("../../../../../README.md"))[0];
     assert!(include_str!("../../../../../tests/reproductions/zone_loss.rs").contains(shown));
+}
+
+#[test]
+fn pods_page_shows_the_rollout() {
+    let page = include_str!("../../../../../docs/library/pods.md");
+    assert_eq!(rust_blocks(page), [include_str!("rollout.rs")]);
+    assert!(page.contains(include_str!("web.yaml")));
 }

@@ -1,3 +1,5 @@
+//! A sweep finds a race between two etcd clients.
+
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc, time::Duration};
 
 use anatomy_cluster::etcd::proto::{PutRequest, RangeRequest};
