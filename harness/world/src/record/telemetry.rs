@@ -42,7 +42,7 @@ pub(crate) use programs::{Connection, Fate, RealServices, connects, program_wrot
 pub(crate) use rollouts::{rollout_began, scaling_began};
 pub(crate) use store::{stored, write_seen};
 pub(crate) use trace::{DATABASE, FailureKind, Hop, Located, POD_START, Trace};
-pub(crate) use triggers::{Input, Trigger, triggered};
+pub(crate) use triggers::{Input, Metric, Trigger, triggered};
 
 /// The record of a run.
 pub(crate) struct Record {

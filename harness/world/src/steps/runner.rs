@@ -7,6 +7,7 @@
 
 mod input_changes;
 mod log;
+mod metric_inputs;
 mod observations;
 mod reaction;
 mod results;

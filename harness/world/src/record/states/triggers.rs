@@ -1,4 +1,4 @@
-//! Links a rule's trigger to the metrics that its condition reads, and to the change that made the
+//! Links a rule's trigger to the metrics that its condition needs, and to the change that made the
 //! condition true.
 
 use harness_scenario::outcome::StateKind as Kind;
@@ -22,12 +22,12 @@ impl Run<'_> {
         let Some((number, rule)) = step.and_then(|it| Some((it.number, it.rule.as_ref()?))) else {
             return Vec::new();
         };
+        let own = || records.triggers.iter().filter(|it| it.step == number);
+        let began = own().map(|it| it.at).rfind(|it| *it <= action.start + ROUNDING);
+        let metrics = || own().filter(|it| Some(it.at) == began).flat_map(|it| &it.metrics);
         let reads = |variable: &str, name: &str, fields: &[&str]| {
-            let paths = [format!(".{name}"), format!("['{name}']"), format!("[\"{name}\"]")];
-            let has = |path: &String| {
-                fields.iter().any(|it| rule.when.contains(&format!("{variable}{path}.{it}")))
-            };
-            paths.iter().any(has)
+            metrics()
+                .any(|it| it.variable == variable && it.name == name && fields.contains(&it.field))
         };
         let (held, mut causes) = ((at, action.start), Vec::new());
         for (kind, fields) in
@@ -48,8 +48,6 @@ impl Run<'_> {
                     || reads("services", &it.failure.service, &["success", "unanswered"]))
         });
         causes.extend(counted.map(|n| self.facts.requests[n]));
-        let own = || records.triggers.iter().filter(|it| it.step == number);
-        let began = own().map(|it| it.at).rfind(|it| *it <= action.start + ROUNDING);
         let inputs = own().filter(|it| Some(it.at) == began).filter_map(|it| it.input.as_ref());
         causes.extend(inputs.filter_map(|it| self.input_causes(it, at)).flatten());
         causes

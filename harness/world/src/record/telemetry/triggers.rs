@@ -11,6 +11,14 @@ pub(crate) enum Input {
     Machine(String),
 }
 
+/// A metric that a rule reads, such as `services.web.pods`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Metric {
+    pub variable: &'static str,
+    pub name: String,
+    pub field: &'static str,
+}
+
 /// One action of a rule.
 pub(crate) struct Trigger {
     pub at: f64,
@@ -18,12 +26,14 @@ pub(crate) struct Trigger {
     pub step: usize,
     /// `None` if no object or machine decided the condition.
     pub input: Option<Input>,
+    /// The unhealthy metrics that the condition needed.
+    pub metrics: Vec<Metric>,
 }
 
 /// Records that a rule acts now.
-pub(crate) fn triggered(step: usize, input: Option<Input>) {
+pub(crate) fn triggered(step: usize, input: Option<Input>, metrics: Vec<Metric>) {
     with(|record| {
         let at = record.now();
-        record.triggers.push(Trigger { at, step, input });
+        record.triggers.push(Trigger { at, step, input, metrics });
     });
 }

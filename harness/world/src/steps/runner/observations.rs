@@ -16,6 +16,7 @@ use mini_apiserver::rest_client::{Client, accessors};
 use serde_json::{Map, Value, json};
 
 use super::input_changes::InputChange;
+use super::metric_inputs::Healthy;
 use crate::record::telemetry::{self, Live};
 use crate::steps::faults::FaultInjector;
 
@@ -32,6 +33,7 @@ pub(super) struct Observations<'r> {
     delivered: Arc<Lock<Vec<InputChange>>>,
     /// The changes that the last refresh applied, oldest first.
     pub changes: Vec<InputChange>,
+    pub healthy: Healthy,
     /// The last value of each variable.
     last: Map<String, Value>,
     _tasks: Tasks,
@@ -69,6 +71,7 @@ impl<'r> Observations<'r> {
             informers,
             delivered,
             changes: Vec::new(),
+            healthy: Healthy::default(),
             last,
             _tasks: tasks,
         }
@@ -102,6 +105,9 @@ impl<'r> Observations<'r> {
             };
             if let Some(old) = self.last.get(name).filter(|_| name == "machines") {
                 self.changes.extend(InputChange::of_machines(old, &value));
+            }
+            if name == "services" {
+                self.healthy.observe(&value);
             }
             self.variables.set(name, &value);
             self.last.insert(name.to_owned(), value);

@@ -18,9 +18,10 @@ use harness_scenario::{Action, FaultAction, Rule, Step, StepTrigger};
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
+use super::metric_inputs;
 use super::observations::Observations;
 use super::{ScheduledStep, Staff, StepRunner, log_failure};
-use crate::record::telemetry::{self, Input};
+use crate::record::telemetry::{self, Input, Metric};
 use crate::steps::faults::FaultInjector;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -40,6 +41,8 @@ struct Item {
     holds: bool,
     /// The change that made the condition true.
     trigger: Option<Input>,
+    /// The unhealthy metrics without which the condition would not have become true.
+    metrics: Vec<Metric>,
 }
 
 /// What a rule remembers of an item.
@@ -172,7 +175,14 @@ impl<'r, D: Staff> Watcher<'r, D> {
             let name =
                 if value.is_null() { String::new() } else { to_text(name.unwrap_or(&value)) };
             let key = value["metadata"]["uid"].as_str().unwrap_or(&name).to_owned();
-            Item { key, name, value, holds: holds == Some(true), trigger: None }
+            Item {
+                key,
+                name,
+                value,
+                holds: holds == Some(true),
+                trigger: None,
+                metrics: Vec::new(),
+            }
         };
         Ok(values.into_iter().map(item).collect())
     }
@@ -185,9 +195,15 @@ impl<'r, D: Staff> Watcher<'r, D> {
         let mut open: Vec<&mut Item> = Vec::new();
         for item in items.iter_mut().filter(|it| it.holds) {
             match held.get(item.key.as_str()) {
-                Some(old) => item.trigger.clone_from(&old.trigger),
+                Some(old) => {
+                    item.trigger.clone_from(&old.trigger);
+                    item.metrics.clone_from(&old.metrics);
+                }
                 None => open.push(item),
             }
+        }
+        if !open.is_empty() {
+            self.find_metrics(&mut open);
         }
         let changes = std::mem::take(&mut self.observations.changes);
         // The initial list is not a change.
@@ -213,6 +229,28 @@ impl<'r, D: Staff> Watcher<'r, D> {
         for name in names {
             let value = self.observations.value(name);
             self.variables().set(name, &value);
+        }
+    }
+
+    /// Finds the metrics that the conditions of these items need. The others stay healthy meanwhile,
+    /// so that one of two sufficient metrics is found.
+    fn find_metrics(&mut self, items: &mut [&mut Item]) {
+        for variable in metric_inputs::VARIABLES {
+            let actual = self.observations.value(variable);
+            let mut value = actual.clone();
+            for (metric, healthy) in self.observations.healthy.deviations(variable, &actual) {
+                value[&metric.name][metric.field] = healthy;
+                self.variables().set(variable, &value);
+                let without = self.read_items().unwrap_or_default();
+                for item in items.iter_mut() {
+                    if !without.iter().any(|it| it.holds && it.key == item.key) {
+                        value[&metric.name][metric.field] =
+                            actual[&metric.name][metric.field].clone();
+                        item.metrics.push(metric.clone());
+                    }
+                }
+            }
+            self.variables().set(variable, &actual);
         }
     }
 
@@ -347,7 +385,7 @@ impl<'r, D: Staff> Watcher<'r, D> {
         let Some(activation) = memory.activation.as_mut().filter(|_| self.outcome.taken) else {
             return;
         };
-        telemetry::triggered(due.step.number, item.trigger.clone());
+        telemetry::triggered(due.step.number, item.trigger.clone(), item.metrics.clone());
         activation.next = rule.every.map(|every| Instant::now() + every);
         (memory.actions, self.outcome.ended) = (memory.actions + 1, None);
         let faults = activation.faults.clone();

@@ -1,6 +1,7 @@
 //! States of pods, nodes, the control plane and rules, and their links.
 
 use super::*;
+use crate::record::telemetry::Metric;
 
 #[test]
 fn rejected_creation_refers_to_the_quota_in_its_message() {
@@ -74,10 +75,17 @@ fn lost_quorum_refers_to_stopped_members_only_if_no_majority_is_left() {
 }
 
 #[test]
-fn trigger_refers_only_to_what_its_condition_reads() {
-    for (when, steps) in [("services.web.pods == 0", &[0][..]), ("etcd.idle > 5.0", &[])] {
+fn trigger_refers_only_to_what_its_condition_needs() {
+    for (when, is_needed, steps) in [
+        ("services.web.pods == 0", true, &[0][..]),
+        ("true || services.web.pods > 50", false, &[]),
+        ("etcd.idle > 5.0", false, &[]),
+    ] {
         let mut case = Case::with(&[DELETE, &format!("when = '{when}'\nfor = '5s'\n{PATCH}")]);
         case.write(0, "pods", "shop/web-a", Value::Null);
+        case.trigger(None);
+        let pods = Metric { variable: "services", name: "web".to_owned(), field: "pods" };
+        case.triggers[0].metrics.extend(is_needed.then_some(pods));
         assert_eq!(case.periods(Kind::RuleTriggered), [(15.0, Some(20.0))]);
         assert_eq!(case.steps_behind(Kind::RuleTriggered), steps);
     }

@@ -207,7 +207,7 @@ impl Case {
     fn trigger(&mut self, input: Option<Input>) {
         let rule = self.outcome.steps.last().expect("a rule");
         let step = rule.planned_in(&self.scenario).expect("a step").number;
-        self.triggers = vec![Trigger { at: rule.due, step, input }];
+        self.triggers = vec![Trigger { at: rule.due, step, input, metrics: Vec::new() }];
     }
 
     /// Returns the direct causes of the last fact of a kind.
