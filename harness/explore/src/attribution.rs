@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::counterfactual::Mechanism;
-use crate::story::Line;
+use crate::causes::mechanism::Mechanism;
+use crate::line::Line;
 use harness_scenario::outcome::Severity;
 
 /// The story of a run with its tested links, and the changes that help.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Attribution {
-    /// The steps, states, ends and notes, in print order.
+    /// The steps, states, ends and notes, in order of time.
     pub lines: Vec<Line>,
     /// How pairs of causes interact.
     pub interactions: Vec<Interaction>,
@@ -18,6 +18,9 @@ pub struct Attribution {
     pub failed: u64,
     /// The changes that prevent or reduce a failure, the most effective first.
     pub changes: Vec<ChangeRow>,
+    /// The `--set` values that also alter the rare event, and that no directed run has decided.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undecided: Vec<String>,
 }
 
 // No time of a line is NaN.
@@ -50,6 +53,9 @@ pub struct ChangeRow {
     /// The other seeds for which the change works, and those that have the failure. `None` if no
     /// other seed was run.
     pub seeds: Option<(u64, u64)>,
+    /// Whether the run also has `race=directed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub directed: bool,
 }
 
 impl ChangeRow {
@@ -57,6 +63,7 @@ impl ChangeRow {
     pub fn result(&self) -> String {
         let effect = &self.effect;
         match self.seeds {
+            None if self.directed => format!("{effect} (race=directed)"),
             None => format!("{effect} with this seed"),
             Some((_, 0)) => format!("{effect} with this seed; no other seed fails"),
             Some((hits, all)) if hits == all => {

@@ -13,12 +13,18 @@
 //! * `interactions`: which pairs of faults and routine operations are harmful only together
 //! * [`formats`]: the versions of everything that they store
 //! * [`laws`]: whether random scenarios keep the laws of every run
+//!
+//! An explanation is built in layers, and each imports only earlier ones: `causes` (the graph),
+//! `counterfactual`, `story`, `experiments` and `explain`.
 
 pub mod assumptions;
 mod attribution;
+mod causes;
 pub mod counterfactual;
 mod edit_scenario;
 mod ending;
+mod experiments;
+mod explain;
 #[doc(hidden)]
 pub mod fidelity;
 #[cfg(any(test, feature = "fixtures"))]
@@ -31,6 +37,7 @@ mod inconclusive_tests;
 #[doc(hidden)]
 pub mod interactions;
 pub mod laws;
+mod line;
 pub mod response;
 pub mod runs;
 #[doc(hidden)]

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use harness_explore::runs::RunSummary;
 use harness_explore::story::thousands;
-use harness_scenario::internal::lists::distinct;
-use harness_scenario::outcome::{OutagePeriod, Severity, Violation};
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::internal::lists::{distinct, shorten};
+use harness_scenario::outcome::{OutagePeriod, Phase, Severity, Violation};
+use harness_scenario::{Outcome, Scenario, describe_duration};
+
+use crate::storyline::clock;
 
 /// The number of outages in a headline.
 const OUTAGES_MAX: usize = 2;
@@ -69,6 +71,36 @@ pub(crate) fn reasons(outcome: &Outcome) -> Vec<String> {
     [own, outcome.reasons.clone()].concat()
 }
 
+/// Returns the phases of a run with an outage. A short dip at either end of another run is a phase too.
+pub(crate) fn phases(outcome: &Outcome) -> &[Phase] {
+    let has_outage = matches!(outcome.severity, Severity::Partial | Severity::Total);
+    if has_outage { &outcome.phases } else { &[] }
+}
+
+/// Describes each stretch of outage phases: `14:10 to 15:31 (1 h 21 min), total from 15:13`.
+pub(crate) fn outages(scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> Vec<String> {
+    let calendar = &scenario.calendar;
+    let time = |at: i64| match at as f64 {
+        at if calendar.date(at) == calendar.date(0.0) => clock(scenario, run, at),
+        at => calendar.time_and_day(at),
+    };
+    let is_mixed = phases.iter().any(|it| it.name == "partial") && run.severity == Severity::Total;
+    let mut lines = Vec::new();
+    for stretch in phases.split(|it| !it.is_outage()) {
+        let Some((first, last)) = stretch.first().zip(stretch.last()) else { continue };
+        let end = if Some(last) == phases.last() { "the end".to_owned() } else { time(last.end) };
+        let length = describe_duration((last.end - first.start) as f64);
+        let mut line = format!("{} to {end} ({length})", time(first.start));
+        for total in stretch.iter().filter(|it| is_mixed && it.name == "total") {
+            line += &format!(", total from {}", time(total.start));
+            line.extend((total != last).then(|| format!(" to {}", time(total.end))));
+        }
+        lines.push(line);
+    }
+    shorten(&mut lines, OUTAGES_MAX + 1, |more| format!("and {more} later outages"));
+    lines
+}
+
 /// Says which checks failed and what users lost, in one to three lines.
 pub(crate) fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let calendar = &scenario.calendar;
@@ -92,7 +124,9 @@ pub(crate) fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let requests = run.impact.iter().map(|it| it.requests).sum();
     match (lines.last_mut(), run.outages.len().saturating_sub(OUTAGES_MAX)) {
         (Some(_), 0) => {}
-        (Some(last), more) => *last += &format!(" (and {more} smaller)"),
+        (Some(last), more) => {
+            *last += &format!(" (and {})", crate::terminal::counted(more, "smaller outage"))
+        }
         (None, _) if !run.inconclusive.is_empty() => lines.push("a check has no result".to_owned()),
         (None, _) if requests == 0 => lines.push("no check failed".to_owned()),
         (None, _) => lines.push(failed(run.impact.iter().map(|it| it.failed).sum(), requests)),

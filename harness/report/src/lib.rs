@@ -7,6 +7,8 @@ pub mod incident_report;
 #[doc(hidden)]
 pub mod interactions;
 mod map_view;
+mod stand_in;
+mod story_rows;
 mod storyline;
 mod success_series;
 pub mod terminal;

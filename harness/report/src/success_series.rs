@@ -1,4 +1,5 @@
-//! Selects the success curves that open a summary: the worst journeys, and the sum of the rest.
+//! Selects the success curves that open a summary: one per journey, or sums if there are many.
+//! A healthy journey is never added to a failing one.
 
 use std::cmp::Reverse;
 
@@ -6,7 +7,7 @@ use harness_explore::runs::RunSummary;
 use harness_scenario::outcome::buckets::{Bucket, missed_buckets};
 use harness_scenario::{Journey, Scenario};
 
-const SERIES_MAX: usize = 4;
+const SERIES_MAX: usize = 6;
 const NAME_MAX: usize = 24;
 
 /// The requests of one or more journeys over time.
@@ -30,11 +31,18 @@ pub(crate) fn select(scenario: &Scenario, run: &RunSummary) -> Vec<Series> {
     let mut all = Vec::from_iter(scenario.workload.journeys.iter().map(series));
     all.retain(|it| !it.buckets.is_empty());
     all.sort_by_key(|it| Reverse(it.missed.len()));
-    let own = all.partition_point(|it| !it.missed.is_empty()).min(SERIES_MAX - 1);
-    if all.len() > own + 1 {
-        let rest = all.split_off(own);
+    let healthy = all.split_off(all.partition_point(|it| !it.missed.is_empty()));
+    let mut all = fit(all, SERIES_MAX - healthy.len().min(1), "more failing");
+    all.extend(fit(healthy, SERIES_MAX - all.len(), "healthy"));
+    all
+}
+
+/// Replaces the last curves by their sum if there are more than `room`.
+fn fit(mut all: Vec<Series>, room: usize, label: &str) -> Vec<Series> {
+    if all.len() > room {
+        let rest = all.split_off(room - 1);
         all.push(Series {
-            name: format!("{} {}", rest.len(), if own == 0 { "journeys" } else { "others" }),
+            name: format!("{} {label}", rest.len()),
             buckets: sum(rest.iter().flat_map(|it| &it.buckets)),
             missed: rest.into_iter().flat_map(|it| it.missed).collect(),
         });

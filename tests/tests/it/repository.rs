@@ -87,6 +87,19 @@ fn operator_directories_import_only_from_those_listed_below_them() {
     assert_layered("harness/testkit/src/operator/mod.rs", "crate::operator::");
 }
 
+#[test]
+fn layers_of_an_explanation_import_only_earlier_ones() {
+    let layers = ["causes", "counterfactual", "story", "experiments", "explain"];
+    for (place, layer) in layers[..4].iter().enumerate() {
+        for file in files(&root().join("harness/explore/src").join(layer), ".rs") {
+            let text = read(&file);
+            let used =
+                layers[place + 1..].iter().find(|it| text.contains(&format!("crate::{it}::")));
+            assert_eq!(used, None, "{}", file.display());
+        }
+    }
+}
+
 /// Asserts that a module's header lists its directories, and that each imports only from later ones.
 /// `prefix` is the module's path in imports.
 fn assert_layered(module: &str, prefix: &str) {

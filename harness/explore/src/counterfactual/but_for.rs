@@ -67,8 +67,14 @@ pub struct ButFor {
 }
 
 impl ButFor {
+    /// Returns the change as a value of `--set`.
+    #[doc(hidden)]
+    pub fn setting(&self) -> String {
+        format!("{}={}", self.factor, self.to)
+    }
+
     /// Returns the verdict on the counterfactual.
-    pub(super) fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> Verdict {
         match self.role {
             _ if self.reaches => Verdict::Fail,
             Role::Inconclusive => Verdict::Undetermined,
@@ -77,7 +83,7 @@ impl ButFor {
     }
 
     /// Returns a copy with the verdict on another failure, such as one outage.
-    pub(super) fn with_verdict(&self, verdict: Verdict) -> ButFor {
+    pub(crate) fn with_verdict(&self, verdict: Verdict) -> ButFor {
         let role =
             if verdict == Verdict::Undetermined { Role::Inconclusive } else { Role::default() };
         ButFor { reaches: verdict == Verdict::Fail, role, ..self.clone() }
@@ -133,6 +139,8 @@ pub fn but_for(
         runs.allows(&description, &pinned).then_some(pinned)
     };
     let pinned: Vec<(usize, RunQuery)> = (0..flips.len())
+        // Without the rare event, the responses have nothing to react to.
+        .filter(|n| !rare_event_differs(&scenario, base, &rows[*n]))
         .filter_map(|n| Some((n, RunQuery::new(pin(n)?, base.seed, Extent::UntilSeverity(target)))))
         .collect();
     let pinned_queries: Vec<RunQuery> = pinned.iter().map(|(_, query)| query.clone()).collect();
@@ -305,7 +313,7 @@ fn name_omitted_step(
 }
 
 /// Returns whether the rare event occurs in only one of two runs.
-pub(super) fn rare_event_differs(
+pub(crate) fn rare_event_differs(
     scenario: &Scenario,
     base: &RunSummary,
     other: &RunSummary,
@@ -338,19 +346,19 @@ const NOISE_SHARE: f64 = 0.05;
 
 /// Returns whether a change removes something that the run has. Each level of a factor without `off` is
 /// something, in whichever order the file lists them.
-pub(super) fn is_removal(scenario: &Scenario, change: &ButFor) -> bool {
+pub(crate) fn is_removal(scenario: &Scenario, change: &ButFor) -> bool {
     let factor = scenario.factors.iter().find(|factor| factor.name == change.factor);
     change.to == "off"
         || factor.is_none_or(|factor| opposite_level::absent_level(factor) != Some("off"))
 }
 
 /// Whether a loss is smaller than that of the run by more than noise.
-pub(super) fn is_less(lost_seconds: f64, of_run: f64) -> bool {
+pub(crate) fn is_less(lost_seconds: f64, of_run: f64) -> bool {
     of_run - lost_seconds > NOISE_SECONDS.max(NOISE_SHARE * of_run)
 }
 
 /// Compares a change with the severity and the lost time of the run.
-pub(super) fn by_impact(change: &ButFor, severity: Severity, lost_seconds: f64) -> Role {
+pub(crate) fn by_impact(change: &ButFor, severity: Severity, lost_seconds: f64) -> Role {
     let noise = NOISE_SECONDS.max(NOISE_SHARE * lost_seconds);
     match change.lost_seconds - lost_seconds {
         _ if change.severity > severity => Role::Worsens,

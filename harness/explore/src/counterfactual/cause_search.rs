@@ -13,7 +13,7 @@ use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_scenario::{Scenario, Step};
 
 /// Returns the complete run without these conditions.
-pub(super) fn run_without(
+pub(crate) fn run_without(
     runs: &Runs,
     base: &RunSummary,
     changes: &[&ButFor],
@@ -25,7 +25,7 @@ pub(super) fn run_without(
 
 /// Returns the single and the redundant causes of a run that reaches its target, then the untested
 /// steps; and whether the search for redundant causes was complete. Only `changes` can be causes.
-pub(super) fn find_causes(
+pub(crate) fn find_causes(
     runs: &Runs,
     base: &RunSummary,
     found: &Explanation,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::*;
 use crate::fixtures::counterfactual::explained_by;
 use crate::fixtures::steps::{outcome, scenario};
-use crate::story::Basis;
+use crate::wording::Basis;
 use harness_scenario::outcome::{Severity, Violation};
 use harness_scenario::{Request, Runner};
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::but_for::ButFor;
+use super::but_for::{ButFor, is_less};
 use super::redundancy::apply;
 use crate::runs::{Extent, PairedSeeds, RunQuery, RunSummary, Runs};
 use harness_analysis::stats::{Interval, Pairs};
@@ -57,7 +57,7 @@ pub struct Cause {
 
 impl Cause {
     /// Returns a step that no run has removed.
-    pub(super) fn untested(step: String) -> Self {
+    pub(crate) fn untested(step: String) -> Self {
         Cause {
             conditions: vec![step],
             tested: false,
@@ -74,7 +74,7 @@ impl Cause {
     }
 
     /// Returns a change that prevents the severity alone.
-    pub(super) fn single(change: &ButFor) -> Self {
+    pub(crate) fn single(change: &ButFor) -> Self {
         Cause {
             tested: true,
             severity: Some(change.severity),
@@ -147,7 +147,7 @@ impl Cause {
     }
 
     /// Returns the remark that a claim needs if other seeds do not all confirm it.
-    pub(super) fn describe_exceptions(&self) -> Option<String> {
+    pub(crate) fn describe_exceptions(&self) -> Option<String> {
         let doubt = if self.undecided { "may be chance: " } else { "" };
         let (reaching, seeds) = (self.necessity.runs, self.seeds.len() as u64);
         match self.failing_seeds() {
@@ -169,15 +169,22 @@ impl Cause {
 
 /// Returns the batches of seeds with which removals are repeated, each longer than the one before.
 /// Seeds with a rare event cost many runs, so such a scenario has only those in `selected`.
-pub(super) fn other_seeds(runs: &Runs, own: u64, selected: &[u64]) -> Vec<Vec<u64>> {
+pub(crate) fn other_seeds(runs: &Runs, own: u64, selected: &[u64]) -> Vec<Vec<u64>> {
     if runs.scenario().rare_event.is_some() {
         return vec![selected.iter().copied().filter(|seed| *seed != own).collect()];
     }
     SEED_COUNTS.map(|count| (0..).filter(|seed| *seed != own).take(count).collect()).into()
 }
 
+/// Whether a run loses as much time as `base`, even if it misses the threshold of an outage's label.
+fn is_as_bad(run: &RunSummary, base: &RunSummary, target: Severity) -> bool {
+    run.focus.is_none()
+        && matches!(target, Severity::Partial | Severity::Total)
+        && !is_less(run.lost_seconds(), base.lost_seconds())
+}
+
 /// Repeats each removal with batches of other seeds, until it is decided.
-pub(super) fn repeat_with_other_seeds(
+pub(crate) fn repeat_with_other_seeds(
     runs: &Runs,
     base: &RunSummary,
     target: Severity,
@@ -199,7 +206,12 @@ pub(super) fn repeat_with_other_seeds(
         let rows: Vec<Arc<RunSummary>> = runs.execute("causes with other seeds", &queries)?;
         let (before, after) = rows.split_at(seeds.len());
         for (one, after) in open.iter_mut().zip(after.chunks(seeds.len())) {
-            one.0.record(seeds.len(), runs.pair(before, after, target));
+            let (cause, changes) = &mut **one;
+            let saves_time = changes.iter().any(|it| is_less(it.lost_seconds, base.lost_seconds()));
+            let fails = |run: &RunSummary| {
+                run.reaches(target) || (saves_time && is_as_bad(run, base, target))
+            };
+            cause.record(seeds.len(), runs.pair_by(before, after, fails));
         }
         open.retain(|one| one.0.undecided);
     }

@@ -5,6 +5,7 @@ use super::causes::Cause;
 use super::explanation::{Explanation, OutageCauses, REDUNDANCY_OPEN};
 use super::role::Role;
 use crate::attribution::Attribution;
+use crate::runs::RunSummary;
 use harness_scenario::{Scenario, Step, describe_duration};
 
 impl Explanation {
@@ -53,6 +54,26 @@ impl Explanation {
         change.role.is_cause()
             || self.outages.iter().any(|one| one.has_cause(&change.factor))
             || self.violated_by(change).is_some()
+    }
+
+    /// Returns the steps of `run` whose removal changes nothing, alone or with others.
+    pub(crate) fn refuted_steps(&self, scenario: &Scenario, run: &RunSummary) -> Vec<usize> {
+        let planned = |n: usize| run.steps[n].planned_in(scenario).filter(|_| run.steps[n].taken);
+        (0..run.steps.len()).filter(|n| planned(*n).is_some_and(|it| self.refutes(it))).collect()
+    }
+
+    fn refutes(&self, step: &Step) -> bool {
+        let of_outages = self.outages.iter().flat_map(|it| &it.causes);
+        let of_violations = self.violations.iter().flat_map(|it| &it.causes);
+        let causes = self.causes.iter().chain(of_outages).chain(of_violations);
+        let others = self.outages.iter().flat_map(|it| it.worsened_by.iter().chain(&it.ended_by));
+        let mut relevant = causes.clone().flat_map(|it| &it.conditions).chain(others);
+        // Without any cause, a failure that remains may only hide what the step does.
+        causes.count() > 0
+            && self
+                .removal_of(step)
+                .is_some_and(|it| it.role == Role::Unchanged && !it.rare_event_differs)
+            && !relevant.any(|name| step.is_switched_by(name))
     }
 
     /// Describes each removal that makes an outage shorter or milder.

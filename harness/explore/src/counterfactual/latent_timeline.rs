@@ -16,7 +16,9 @@ pub use crate::former_paths::in_latent_timeline::*;
 use crate::runs::RunSummary;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_FAILS};
-use harness_scenario::outcome::{Outage, Reached, StepOutcome, TimelineEntry};
+use harness_scenario::outcome::{
+    Outage, Reached, Reference, State, StateKind, StepOutcome, TimelineEntry,
+};
 use harness_scenario::{Outcome, Scenario};
 
 /// A latent condition of a run. Times are seconds from the scenario's zero.
@@ -71,7 +73,7 @@ impl LatentCondition {
 }
 
 /// The run without one step.
-pub(super) struct Removal {
+pub(crate) struct Removal {
     pub timeline: Vec<TimelineEntry>,
     /// The role of the step.
     pub role: Role,
@@ -119,7 +121,7 @@ pub fn untested_latent_conditions(scenario: &Scenario, outcome: &Outcome) -> Vec
     let (timeline, steps) = (&outcome.timeline, &outcome.steps);
     let until = outcome.acts.last().map_or(0.0, |act| act.end);
     let failures = Failures::of(&outcome.reached, outcome.outage());
-    Run { scenario, timeline, steps, until, removals: &[] }.latent(&failures)
+    Run { scenario, timeline, steps, until, removals: &[], states: &[] }.latent(&failures)
 }
 
 /// Returns the conditions of a run that ended at `until`, latent or not, in the order of their
@@ -141,21 +143,22 @@ pub fn lasting_entries<'t>(
     steps: &[StepOutcome],
     until: f64,
 ) -> Vec<(&'t TimelineEntry, LatentCondition)> {
-    let run = Run { scenario, timeline, steps, until, removals: &[] };
+    let run = Run { scenario, timeline, steps, until, removals: &[], states: &[] };
     let all = timeline.iter().enumerate().filter_map(|(n, entry)| Some((entry, run.track(n)?)));
     all.filter(|(_, it)| it.revealed.is_some() || it.ended.is_none() || it.noticed.is_some())
         .collect()
 }
 
 /// As [`untested_latent_conditions`], with the run without each of the steps of `base`.
-pub(super) fn tested_latent_conditions(
+pub(crate) fn tested_latent_conditions(
     scenario: &Scenario,
     base: &RunSummary,
     removals: &[Option<Removal>],
 ) -> Vec<LatentCondition> {
     let (timeline, steps) = (&base.timeline, &base.steps);
     let failures = Failures::of(&base.reached, base.outage);
-    Run { scenario, timeline, steps, until: base.ended(), removals }.latent(&failures)
+    let states = base.states.as_deref().unwrap_or_default();
+    Run { scenario, timeline, steps, until: base.ended(), removals, states }.latent(&failures)
 }
 
 struct Run<'a> {
@@ -165,11 +168,46 @@ struct Run<'a> {
     until: f64,
     /// By the index of the step.
     removals: &'a [Option<Removal>],
+    states: &'a [State],
 }
 
 impl Run<'_> {
     fn conditions(&self) -> Vec<LatentCondition> {
-        (0..self.timeline.len()).filter_map(|n| self.track(n)).collect()
+        (0..self.timeline.len())
+            .filter_map(|n| self.track(n).or_else(|| self.of_cause(n)))
+            .collect()
+    }
+
+    /// Returns the condition of any tested cause that leaves a recorded state, whatever its action.
+    fn of_cause(&self, n: usize) -> Option<LatentCondition> {
+        let entry = &self.timeline[n];
+        entry.announced_step(self.scenario, self.steps)?;
+        let step = entry.step?;
+        let removal = self.removals.get(step)?.as_ref().filter(|it| it.role.is_cause())?;
+        let own = self.states.iter().filter(|it| it.references.contains(&Reference::Step(step)));
+        // Deleted pods stay deleted, but their replacements end the condition.
+        let lasting =
+            own.filter(|it| !matches!(it.kind, StateKind::InForce | StateKind::PodsDeleted));
+        let end = lasting.map(|it| it.end.unwrap_or(f64::INFINITY)).reduce(f64::max)?;
+        let effect = self.prevented_symptom(n);
+        Some(LatentCondition {
+            what: entry.text.clone(),
+            on: entry.actor.clone(),
+            since: entry.at,
+            first_symptom: None,
+            role: Some(removal.role),
+            tested: effect.is_some(),
+            revealed: effect.map(|it| (it.at, it.text.clone())),
+            noticed: None,
+            ended: end.is_finite().then(|| (end, "its last state ended".to_owned())),
+        })
+    }
+
+    /// Returns the first symptom that the run without the cause in entry `n` lacks.
+    fn prevented_symptom(&self, n: usize) -> Option<&TimelineEntry> {
+        let removal =
+            self.removals.get(self.timeline[n].step?)?.as_ref().filter(|it| it.role.is_cause())?;
+        self.timeline[n..].iter().find(|it| is_symptom(it) && removal.prevents(it))
     }
 
     /// Returns the conditions that meet the definition of this module.
@@ -213,6 +251,9 @@ impl Run<'_> {
                 next = next.or(Some(later));
                 effect = removal.is_some_and(|removal| removal.prevents(later)).then_some(later);
             }
+        }
+        if next.is_none() {
+            effect = self.prevented_symptom(n);
         }
         let revealed = effect.or(next).map(|later| (later.at, later.text.clone()));
         let reported = effect.or(next).and_then(report);

@@ -8,35 +8,29 @@
 //! * `outages`, `violations`: the same for each outage of the run, and for each checker that fails
 //! * [`role`], [`findings`]: what each change shows
 //! * `own_factor`: a step and its own factor, which are one cause
-//! * `amount`, `mechanism`: comparisons of recorded states, between two runs and between four
-//! * `attribute`: the states of each step, the end of an outage, and its feedback loops
 //! * [`pinned_steps`]: the same while operators repeat the steps of the run
 //! * [`necessity`]: probabilities of necessity and sufficiency over many seeds
 //! * [`step_order`]: pairs of steps whose order matters
 //! * [`windows`]: the times at which a step leads to the same severity
 //! * [`latent_timeline`], [`latent_kind`]: the start, first effect and end of latent conditions
 
-mod amount;
-mod attribute;
 pub mod but_for;
-mod cause_search;
+pub(crate) mod cause_search;
 pub mod causes;
-pub mod explain;
 mod explanation;
 mod findings;
 pub mod latent_kind;
 pub mod latent_timeline;
-mod mechanism;
 pub mod necessity;
 pub mod opposite_level;
-mod outages;
-mod own_factor;
+pub(crate) mod outages;
+pub(crate) mod own_factor;
 pub mod pinned_steps;
-mod redundancy;
+pub(crate) mod redundancy;
 pub mod removal;
 pub mod role;
 pub mod step_order;
-mod violations;
+pub(crate) mod violations;
 pub mod windows;
 
 #[cfg(test)]
@@ -46,9 +40,9 @@ pub(crate) mod tests;
 
 #[doc(hidden)]
 pub use crate::attribution::{Attribution, ChangeRow, Interaction};
-pub use causes::Cause;
-pub use explain::{Plan, explain};
-pub use explanation::{Explanation, OutageCauses, ViolationCauses};
 #[doc(hidden)]
-pub use mechanism::{Amplified, Mechanism, MissingRecovery};
+pub use crate::causes::mechanism::{Amplified, Mechanism, MissingRecovery};
+pub use crate::former_paths::in_counterfactual::*;
+pub use causes::Cause;
+pub use explanation::{Explanation, OutageCauses, ViolationCauses};
 pub use role::Role;

@@ -17,7 +17,7 @@ const PROLONGED_MIN: i64 = 20;
 const THOROUGH_MAX: usize = 2;
 
 /// Explains each outage of `base`, with the changes that `found` has tried.
-pub(super) fn explain_outages(
+pub(crate) fn explain_outages(
     runs: &Runs,
     base: &RunSummary,
     found: &Explanation,
@@ -77,13 +77,13 @@ pub(super) fn explain_outages(
 }
 
 /// Whether an outage is clearly longer in another run, in which it lasts until `end`.
-pub(super) fn is_prolonged(outage: &OutagePeriod, end: i64, other: &RunSummary) -> bool {
+pub(crate) fn is_prolonged(outage: &OutagePeriod, end: i64, other: &RunSummary) -> bool {
     let outlasts_run = end > outage.end && end as f64 >= other.ended().floor();
     outlasts_run || end > outage.end + PROLONGED_MIN
 }
 
 /// Notes for each cause of an outage how many requests of its period fail without it.
-pub(super) fn count_remaining(
+pub(crate) fn count_remaining(
     runs: &Runs,
     (base, outage): (&RunSummary, &OutagePeriod),
     found: &Explanation,

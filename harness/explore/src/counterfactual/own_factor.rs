@@ -8,7 +8,7 @@ use super::explanation::Explanation;
 use harness_scenario::Scenario;
 
 /// Returns the number of the step that has `factor` in braces, if nothing else has.
-pub(super) fn step_of_factor(scenario: &Scenario, factor: &str) -> Option<usize> {
+pub(crate) fn step_of_factor(scenario: &Scenario, factor: &str) -> Option<usize> {
     if !scenario.parameters.contains(factor) {
         return None;
     }
@@ -21,7 +21,8 @@ pub(super) fn step_of_factor(scenario: &Scenario, factor: &str) -> Option<usize>
     }
 }
 
-fn uses(value: &Value, braces: &str) -> bool {
+/// Whether a part of a scenario file has a name in `braces`.
+pub(crate) fn uses(value: &Value, braces: &str) -> bool {
     match value {
         Value::String(text) => text.contains(braces),
         Value::Array(all) => all.iter().any(|it| uses(it, braces)),
@@ -33,7 +34,7 @@ fn uses(value: &Value, braces: &str) -> bool {
 }
 
 /// Sets [`Cause::same_as`] for each step whose own factor is an established cause too.
-pub(super) fn mark_twins(scenario: &Scenario, found: &Explanation, causes: &mut [Cause]) {
+pub(crate) fn mark_twins(scenario: &Scenario, found: &Explanation, causes: &mut [Cause]) {
     let twin = |cause: &Cause| {
         let [factor] = &cause.conditions[..] else { return None };
         let number = step_of_factor(scenario, factor).filter(|_| cause.is_established())?;

@@ -20,7 +20,7 @@ use harness_scenario::{Scenario, Settings};
 const BUDGET: usize = 100;
 
 /// The result of the search.
-pub(super) struct Redundancy<'c> {
+pub(crate) struct Redundancy<'c> {
     /// The minimal sets whose removal prevents the severity.
     pub sets: Vec<Vec<&'c ButFor>>,
     /// Whether every set of the candidates was tried or follows from another.
@@ -28,13 +28,13 @@ pub(super) struct Redundancy<'c> {
 }
 
 /// Returns `settings` with all of these changes.
-pub(super) fn apply(scenario: &Scenario, settings: &Settings, changes: &[&ButFor]) -> Settings {
+pub(crate) fn apply(scenario: &Scenario, settings: &Settings, changes: &[&ButFor]) -> Settings {
     let with = |all, one: &&ButFor| opposite_level::with(scenario, &all, &one.factor, &one.to);
     changes.iter().fold(settings.clone(), with)
 }
 
 /// Searches the sets of `candidates`, none of which prevents `target` alone.
-pub(super) fn redundant_sets<'c>(
+pub(crate) fn redundant_sets<'c>(
     runs: &Runs,
     base: &RunSummary,
     target: Severity,

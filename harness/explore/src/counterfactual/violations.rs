@@ -7,7 +7,7 @@ use crate::runs::{RunSummary, Runs, Subject};
 use harness_scenario::outcome::Severity;
 
 /// Explains the violations of each checker, unless they are the lost data that `found` explains.
-pub(super) fn explain_violations(
+pub(crate) fn explain_violations(
     runs: &Runs,
     base: &RunSummary,
     found: &Explanation,

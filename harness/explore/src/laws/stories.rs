@@ -12,7 +12,7 @@ use harness_scenario::outcome::{OutagePeriod, State};
 use super::plant::harm;
 use super::{Case, Checker, Law, request};
 use crate::attribution::Attribution;
-use crate::counterfactual::{Mechanism, Plan, explain};
+use crate::counterfactual::{Explanation, Mechanism, Plan, explain};
 use crate::runs::summary::is_gone;
 use crate::runs::{Extent, NoProgress, RunCache, RunQuery, RunSummary, Runs};
 use crate::story::{self, Basis, Line, LineKind};
@@ -169,10 +169,49 @@ impl Planted<'_> {
             }
         }
         let attribution = found.attribution().ok_or("the explanation has no story")?;
+        self.check_refuted(&found, &attribution.lines)?;
+        self.check_interactions(&found, attribution)?;
         self.check_lines(&attribution.lines).map(|()| attribution.clone())
     }
 
+    /// Checks that no line has a step whose removal changes nothing.
+    fn check_refuted(&self, found: &Explanation, lines: &[Line]) -> Result<(), String> {
+        let refuted = found.refuted_steps(self.runs.scenario(), self.run);
+        match lines.iter().find(|it| it.step.is_some_and(|n| refuted.contains(&n))) {
+            Some(line) => Err(format!("the story links a refuted step: {}", line.text)),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that neither cause alone has a state that is said to need both.
+    fn check_interactions(
+        &self,
+        found: &Explanation,
+        attribution: &Attribution,
+    ) -> Result<(), String> {
+        for pair in &attribution.interactions {
+            for change in found.changes_named(&pair.conditions) {
+                let alone = self.run_with(&[change.setting()])?;
+                for state in &pair.mechanism.only_with_both {
+                    let until = state.start.max(self.outage.end as f64);
+                    if alone
+                        .states
+                        .iter()
+                        .flatten()
+                        .any(|it| it.key() == state.key() && it.overlaps(state.start, until))
+                    {
+                        return Err(format!("{} with {} too", state.describe(), change.setting()));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn check_lines(&self, lines: &[Line]) -> Result<(), String> {
+        if !lines.iter().filter_map(|it| it.at).is_sorted() {
+            return Err("the story is not in order of time".to_owned());
+        }
         for (n, line) in lines.iter().enumerate() {
             if let Some(mistake) = self.mistake(lines, n)? {
                 return Err(format!("the story {mistake}: {}", line.text));

@@ -78,9 +78,19 @@ impl Runs<'_> {
         after: &[Arc<RunSummary>],
         target: Severity,
     ) -> PairedSeeds {
+        self.pair_by(before, after, |run| run.reaches(target))
+    }
+
+    /// As [`Runs::pair`], for any other failure.
+    pub(crate) fn pair_by(
+        &self,
+        before: &[Arc<RunSummary>],
+        after: &[Arc<RunSummary>],
+        fails: impl Fn(&RunSummary) -> bool,
+    ) -> PairedSeeds {
         let mut paired = PairedSeeds::default();
         for (before, after) in before.iter().zip(after) {
-            let failed = [before, after].map(|run| self.judge(run, target).failed());
+            let failed = [before, after].map(|run| self.judge_by(run, fails(run)).failed());
             if let [Some(failed_before), Some(failed_after)] = failed {
                 paired.pairs.add(failed_before, failed_after);
                 paired.seeds.push(before.seed);

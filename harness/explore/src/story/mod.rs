@@ -3,16 +3,15 @@
 //! Each statement has its evidence. Links come only from the run's accounts, and a step is called a
 //! cause or a repair only after the runs of an explanation. Nothing is inferred here.
 
-mod chain;
 mod end;
-mod line;
 mod part;
 mod prevention;
-mod recorded;
 mod setting;
+pub(crate) mod timeline;
 mod violation;
 mod words;
 
+use crate::causes::{chain, recorded};
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
@@ -23,10 +22,10 @@ use harness_scenario::{Outcome, Request, Scenario};
 use part::Part;
 
 #[doc(hidden)]
+pub use crate::line::{Line, LineKind};
+#[doc(hidden)]
 pub use crate::wording::phrase;
 pub use crate::wording::{Basis, Sentence};
-#[doc(hidden)]
-pub use line::{Line, LineKind};
 #[doc(hidden)]
 pub use words::{clause, fault_duration, latency, thousands};
 
@@ -40,11 +39,24 @@ pub fn summarize(scenario: &Scenario, outcome: &Outcome) -> RunSummary {
 /// Returns the story of a run; none if every journey met its objective and no check failed. `found` must
 /// explain this run.
 pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>) -> Vec<Sentence> {
+    match found.and_then(Explanation::attribution) {
+        Some(tested) => sentences(scenario, run, found, &tested.lines),
+        None => sentences(scenario, run, found, &lines(scenario, run)),
+    }
+}
+
+/// As [`story`]. `lines` decide which links the sentences have, and in which order.
+pub(crate) fn sentences(
+    scenario: &Scenario,
+    run: &RunSummary,
+    found: Option<&Explanation>,
+    lines: &[Line],
+) -> Vec<Sentence> {
     let calls = Calls::of(scenario, &run.key.settings);
     let mut story = violation::tell(scenario, run, found);
     let parts = parts(scenario, &calls, run, found);
     if story.is_empty() || found.is_some() {
-        story.extend(of_outages(scenario, run, &parts));
+        story.extend(of_outages(scenario, run, &parts, lines));
     } else {
         story.splice(1..1, (0..parts.len()).map(|n| loss(&parts, n)));
     }
@@ -54,22 +66,7 @@ pub fn story(scenario: &Scenario, run: &RunSummary, found: Option<&Explanation>)
 /// Returns what a run recorded about its failure, one link per line.
 #[doc(hidden)]
 pub fn lines(scenario: &Scenario, run: &RunSummary) -> Vec<Line> {
-    let Some((_, text)) = violation::worst(run) else {
-        return recorded::lines(&parts(
-            scenario,
-            &Calls::of(scenario, &run.key.settings),
-            run,
-            None,
-        ));
-    };
-    let steps = chain::steps_before(run, f64::MAX).into_iter().filter_map(|n| {
-        let line = step_line(scenario, run, run.timeline[n].step?, Basis::Untested)?;
-        Some(Line { kind: LineKind::InForce, ..line })
-    });
-    [Line::new(LineKind::Violation, None, 0, text, Basis::Observed)]
-        .into_iter()
-        .chain(steps)
-        .collect()
+    timeline::of_graph(scenario, run, &recorded::graph(scenario, run), |_, _| {})
 }
 
 /// Returns the line for the step with index `n`, or `None` if the step did not act.
@@ -130,9 +127,8 @@ fn parts<'a>(
     run: &'a RunSummary,
     found: Option<&'a Explanation>,
 ) -> Vec<Part<'a>> {
-    let told = run.outages.iter().take(2).chain(&run.degradation);
-    let mut parts = Vec::from_iter(told.map(|it| Part::of(scenario, calls, run, found, it)));
-    parts.sort_by_key(|part| part.outage.start);
+    let told = recorded::outages(scenario, calls, run).into_iter();
+    let mut parts = Vec::from_iter(told.map(|it| Part::of(scenario, calls, run, found, it.outage)));
     if let [earlier, later] = &mut parts[..] {
         (earlier.subject, later.subject) =
             ("the earlier outage".to_owned(), "the later outage".to_owned());
@@ -153,9 +149,16 @@ fn loss(parts: &[Part], n: usize) -> Sentence {
     )
 }
 
-fn of_outages(scenario: &Scenario, run: &RunSummary, parts: &[Part]) -> Vec<Sentence> {
+fn of_outages(
+    scenario: &Scenario,
+    run: &RunSummary,
+    parts: &[Part],
+    lines: &[Line],
+) -> Vec<Sentence> {
     let Some(first) = parts.first() else { return Vec::new() };
+    let refuted = first.found.map(|it| it.refuted_steps(scenario, run)).unwrap_or_default();
     let tell = |basis, lead: &str, links: &[Link]| {
+        let links = &arrange(run, links, lines, &refuted);
         (!links.is_empty())
             .then(|| sentence(basis, lead.to_owned() + &words::tell(scenario, run, links)))
     };
@@ -173,25 +176,46 @@ fn of_outages(scenario: &Scenario, run: &RunSummary, parts: &[Part]) -> Vec<Sent
     let mut story = Vec::new();
     for (n, part) in parts.iter().enumerate() {
         story.push(loss(parts, n));
-        story.extend(part.chains().filter_map(|it| tell_once(&it.links)));
+        story.extend(part.recorded().chains().filter_map(|it| tell_once(&it.links)));
         story.extend(tell(Basis::Tested, "", &part.tested_steps()));
         if chain::steps_before(run, part.outage.decided_at(scenario)).is_empty() {
             story.push(sentence(Basis::Observed, "no step took effect before it".to_owned()));
         }
     }
     if let [only] = parts {
-        story.extend(tell(Basis::Observed, "meanwhile, ", &only.other_states()));
+        story.extend(tell(Basis::Observed, "meanwhile, ", &only.recorded().other_states()));
     }
     for part in parts {
-        story.extend(tell_once(part.recorded_ends()).into_iter().chain(part.end()));
+        story.extend(tell_once(part.recorded().recorded_ends()).into_iter().chain(part.end()));
     }
     if first.found.is_none() {
         story.extend(tell(
             Basis::Untested,
             "no record links these steps to the failures: ",
-            &recorded::untested(parts),
+            &recorded::untested(&Vec::from_iter(parts.iter().map(Part::recorded))),
         ));
     }
     story.push(prevention::tell(parts));
     story
+}
+
+/// Puts links in the order of their lines, without the refuted steps and their states.
+fn arrange(run: &RunSummary, links: &[Link], lines: &[Line], refuted: &[usize]) -> Vec<Link> {
+    let mut links = links.to_vec();
+    links.retain(|it| match it.step {
+        Some(step) => !refuted.contains(&step),
+        // The lines of a violation do not have the outage's states.
+        None => line_of(it, lines).is_some() || !run.violations.is_empty(),
+    });
+    if links.iter().all(|it| line_of(it, lines).is_some()) {
+        links.sort_by_key(|it| line_of(it, lines));
+    }
+    links
+}
+
+/// Returns the line with a link's step or state that is nearest in time.
+fn line_of(link: &Link, lines: &[Line]) -> Option<usize> {
+    let own =
+        (0..lines.len()).filter(|n| lines[*n].step == link.step && lines[*n].state == link.state);
+    own.min_by_key(|n| lines[*n].at.map_or(u64::MAX, |at| ((at - link.at).abs() * 1e3) as u64))
 }

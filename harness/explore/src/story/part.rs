@@ -1,7 +1,8 @@
 //! One outage in a story: its losses and its tested causes.
 
-use super::chain;
 use super::words::{self, latency, thousands};
+use crate::causes::chain;
+use crate::causes::recorded::Recorded;
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
@@ -63,6 +64,10 @@ impl<'a> Part<'a> {
     /// Returns the causes whose removal prevents the whole outage, and those that only reduce it.
     pub fn causes_by_effect(&self) -> (Vec<&'a Cause>, Vec<&'a Cause>) {
         self.causes.iter().flatten().copied().partition(|it| it.remaining.is_none())
+    }
+
+    pub fn recorded(&self) -> Recorded<'a> {
+        Recorded { scenario: self.scenario, calls: self.calls, run: self.run, outage: self.outage }
     }
 
     pub fn account(&self) -> Option<&'a Account> {

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use super::axis::{Axis, Tick};
 use super::{Report, cause_text, success_rate};
-use crate::{headline, storyline, success_series};
-use harness_explore::story::summarize;
-use harness_scenario::internal::lists::distinct;
+use crate::story_rows::{self, Item};
+use crate::{headline, stand_in, storyline, success_series};
+use harness_explore::story::{Basis, LineKind, summarize};
 
 /// The width of the curves' view box, which the page stretches to the window.
 const WIDTH: f64 = 1000.0;
@@ -22,7 +22,8 @@ pub struct Opening {
     /// The label and position of each marker.
     pub markers: Vec<(char, i64)>,
     pub links: Vec<Link>,
-    pub changes: Vec<[String; 3]>,
+    pub changes: Vec<[String; 4]>,
+    pub undecided: Option<String>,
 }
 
 /// A success ratio over time, from 100 % at `y = 0` to 0 % at `y = 100`.
@@ -35,9 +36,10 @@ pub struct Curve {
     pub failed: String,
 }
 
-/// A story line.
-#[derive(Serialize)]
+/// A story line, or the heading of a phase.
+#[derive(Default, Serialize)]
 pub struct Link {
+    pub phase: &'static str,
     pub marker: Option<char>,
     pub time: String,
     pub depth: usize,
@@ -66,21 +68,49 @@ pub fn opening(report: &Report) -> Opening {
     let position =
         |at| (!curves.is_empty() && axis.contains(at)).then(|| axis.x(at).round() as i64);
     let lines = storyline::lines(scenario, &run, found);
-    let rows = storyline::rows(scenario, &run, &lines, MARKER_WIDTH, position);
-    let link = |row: &storyline::Row| Link {
-        marker: row.marker.map(|it| it.0),
-        time: row.time.clone(),
-        depth: row.line.depth,
-        text: row.line.text.clone(),
-        basis: row.line.basis.name(),
-        in_loop: row.line.in_loop,
-    };
+    let phases = headline::phases(outcome);
+    let mut markers = Vec::new();
+    let mut links = Vec::new();
+    for item in story_rows::timeline(scenario, &run, &lines, phases) {
+        links.push(match item {
+            Item::Phase(phase) => Link { phase, ..Link::default() },
+            Item::Row(story_rows::Row { line, day, time, .. }) => {
+                let is_marked =
+                    matches!(line.kind, LineKind::Step | LineKind::InForce | LineKind::End);
+                let x = line.at.filter(|_| is_marked).and_then(position);
+                Link {
+                    phase: "",
+                    marker: x.and_then(|x| marker(&mut markers, x)),
+                    time: format!("{day} {time}").trim().to_owned(),
+                    depth: line.depth,
+                    text: line.text,
+                    basis: if line.basis == Basis::Untested { "input" } else { line.basis.name() },
+                    in_loop: line.in_loop,
+                }
+            }
+        });
+    }
+    let outages = headline::outages(scenario, &run, phases).into_iter();
     Opening {
-        losses: headline::losses(scenario, &run),
+        losses: outages
+            .chain(headline::losses(scenario, &run))
+            .chain(stand_in::describe(&run.timeline))
+            .collect(),
         ticks: axis.ticks(scenario),
-        markers: distinct(rows.iter().filter_map(|it| it.marker)),
-        links: rows.iter().map(link).collect(),
+        markers,
+        links,
         changes: found.map(storyline::changes).unwrap_or_default(),
+        undecided: found.and_then(storyline::undecided),
         curves,
     }
+}
+
+/// Returns the label of the marker near `x`, and adds one if there is none.
+fn marker(markers: &mut Vec<(char, i64)>, x: i64) -> Option<char> {
+    if let Some((label, _)) = markers.iter().find(|(_, known)| (x - known).abs() < MARKER_WIDTH) {
+        return Some(*label);
+    }
+    let label = ('1'..='9').chain('a'..='z').nth(markers.len())?;
+    markers.push((label, x));
+    Some(label)
 }

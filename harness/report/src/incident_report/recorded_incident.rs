@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::Report;
+use crate::terminal::phases::is_input;
 use harness_scenario::outcome::TimelineEntry;
 
 /// A moment of the recorded incident.
@@ -16,7 +17,7 @@ pub struct RecordedMoment {
     pub recorded: String,
     /// The clock time of the same event in the run, if it occurred.
     pub simulated: Option<String>,
-    /// The difference between the two times; negative if the run was earlier.
+    /// The difference between the two times; negative if the run was earlier. An input has none.
     pub delay: Option<String>,
     /// The description.
     pub text: String,
@@ -39,8 +40,11 @@ pub fn recorded_moments(report: &Report) -> Vec<RecordedMoment> {
             number: n + 1,
             at,
             recorded: clock(at),
-            simulated: found.map(|entry| clock(entry.at)),
-            delay: found.map(|entry| format!("{:+.0} s", entry.at - at)),
+            simulated: found
+                .map(|entry| clock(entry.at) + if is_input(entry) { " (input)" } else { "" }),
+            delay: found
+                .filter(|entry| !is_input(entry))
+                .map(|entry| format!("{:+.0} s", entry.at - at)),
             text: reference.text.clone(),
             source: reference.source.clone(),
         });

@@ -13,7 +13,7 @@ mod fuzz;
 mod header;
 mod inconclusive;
 mod odds;
-mod phases;
+pub(crate) mod phases;
 mod real_programs;
 mod recovery_map;
 mod screen;
@@ -61,6 +61,24 @@ use harness_scenario::{Outcome, Scenario};
 
 /// The width of a page in columns.
 pub const WIDTH: usize = 100;
+/// Tables and curves need this many columns.
+const WIDTH_MIN: usize = 60;
+
+thread_local! {
+    static COLUMNS: std::cell::Cell<usize> = const { std::cell::Cell::new(WIDTH) };
+}
+
+/// Fits the pages that this thread renders to a narrower terminal.
+#[doc(hidden)]
+pub fn set_width(columns: usize) {
+    COLUMNS.set(columns.clamp(WIDTH_MIN, WIDTH));
+}
+
+/// Returns the number of columns at which lines wrap.
+#[doc(hidden)]
+pub fn width() -> usize {
+    COLUMNS.get()
+}
 
 /// Renders a run. Similar entries of its timeline are folded into one.
 pub fn render_run(scenario: &Scenario, outcome: &Outcome) -> String {

@@ -25,10 +25,6 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
     heading(&mut page, "Recorded incident");
     let head = format!("  {:CLOCK_WIDTH$}{:CLOCK_WIDTH$}", "recorded", "run");
     let _ = writeln!(page, "{}", paint(Paint::DIM, head.trim_end()));
-    // The scenario sets when an operator begins, and with `within` when the last proxy restarts.
-    let is_input = |entry: &TimelineEntry| {
-        entry.kind.starts_with("step.") || entry.kind == event_kind::MESH_RESTARTED
-    };
     let mut has_inputs = false;
     let mut time = |at: f64, is_input: bool| {
         has_inputs |= is_input;
@@ -76,4 +72,9 @@ fn row(page: &mut String, real: &str, simulated: Option<&str>, text: &str, sourc
     let simulated = simulated.unwrap_or("–");
     let first = format!("  {real:CLOCK_WIDTH$}{simulated:CLOCK_WIDTH$}");
     paragraph(page, &first, 2 + 2 * CLOCK_WIDTH, &format!("{text} [{source}]"));
+}
+
+/// The scenario sets when an operator begins, and with `within` when the last proxy restarts.
+pub(crate) fn is_input(entry: &TimelineEntry) -> bool {
+    entry.kind.starts_with("step.") || entry.kind == event_kind::MESH_RESTARTED
 }

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use super::WIDTH;
 use super::text::{Paint, heading, paint, thousands};
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::outcome::{ActSpan, JourneyOutcome};
@@ -21,7 +20,7 @@ pub(super) fn sparklines(scenario: &Scenario, outcome: &Outcome) -> String {
     };
     let names = outcome.journeys.iter().map(|journey| journey.name.chars().count());
     let name_width = names.max().unwrap_or(0);
-    let room = WIDTH.saturating_sub(2 + name_width + 1 + SUMMARY_WIDTH).max(10);
+    let room = super::width().saturating_sub(2 + name_width + 1 + SUMMARY_WIDTH).max(10);
     let minutes = ((act.end - act.start) / 60.0).ceil().max(1.0) as usize;
     let step = minutes.div_ceil(room);
     let columns = minutes.div_ceil(step);

@@ -47,7 +47,7 @@ impl Table {
             })
             .collect();
         let before: usize = INDENT + widths.iter().map(|width| width + GAP).sum::<usize>();
-        let room = super::WIDTH.saturating_sub(before).max(LAST_MIN);
+        let room = super::width().saturating_sub(before).max(LAST_MIN);
         let (dim, head) = (Paint::DIM, self.heads.iter().map(|head| (*head).to_owned()));
         let mut page = format!("{dim}{}{dim:#}\n", line(&widths, &head.collect::<Vec<_>>()));
         for row in &self.rows {

@@ -35,7 +35,7 @@ pub fn paint(style: Style, text: &str) -> String {
 
 /// Adds a heading with a line to the right margin.
 pub fn heading(page: &mut String, text: &str) {
-    let rule = "─".repeat(super::WIDTH.saturating_sub(text.chars().count() + 4));
+    let rule = "─".repeat(super::width().saturating_sub(text.chars().count() + 4));
     let text = paint(Paint::HEAD, &escape::terminal(text));
     let rule = paint(Paint::DIM, &rule);
     let _ = writeln!(page, "{} {text} {rule}", paint(Paint::DIM, "──"));
@@ -63,7 +63,7 @@ fn fill<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
 /// Adds a wrapped paragraph. The first line begins with `first`, which must be `indent` columns
 /// wide; the others are indented.
 pub fn paragraph(page: &mut String, first: &str, indent: usize, text: &str) {
-    let lines = wrap(text, super::WIDTH.saturating_sub(indent).max(20));
+    let lines = wrap(text, super::width().saturating_sub(indent).max(20));
     for (n, line) in lines.iter().enumerate() {
         let _ = match n {
             0 => writeln!(page, "{first}{line}"),
@@ -83,7 +83,7 @@ pub fn command(page: &mut String, indent: usize, text: &str) {
     };
     let text = escape::terminal(text);
     let lines =
-        fill(text.split(ends_word).filter(|word| !word.is_empty()), super::WIDTH - indent - 4);
+        fill(text.split(ends_word).filter(|word| !word.is_empty()), super::width() - indent - 4);
     for (n, line) in lines.iter().enumerate() {
         let (more, end) = (if n > 0 { 2 } else { 0 }, if n + 1 < lines.len() { " \\" } else { "" });
         let _ = writeln!(page, "{:1$}{line}{end}", "", indent + more);

@@ -298,7 +298,7 @@ fn latent(
     let removals: Vec<_> = steps.iter().map(removal).collect();
     let (scenario, timeline, steps, removals) = (&scenario, &timeline, &steps, &removals);
     let failures = Failures { reached: vec![90.0], began: Some(90.0) };
-    Run { scenario, timeline, steps, until: 300.0, removals }.latent(&failures)
+    Run { states: &[], scenario, timeline, steps, until: 300.0, removals }.latent(&failures)
 }
 
 #[test]

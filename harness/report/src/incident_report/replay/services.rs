@@ -10,11 +10,12 @@ use super::cluster::Cluster;
 use super::service_state;
 use super::track::{Health, Track};
 use super::{Area, BOX_HEIGHT, Part, Report};
+use crate::stand_in;
 use harness_scenario::internal::Calls;
 use harness_scenario::outcome::ComponentState;
-use harness_scenario::outcome::buckets::Bucket;
+use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::platform::Role;
-use harness_scenario::{Action, Journey};
+use harness_scenario::{Action, EntryPoint, Journey};
 
 const TOP: f64 = 34.0;
 const ROW: f64 = 48.0;
@@ -228,14 +229,18 @@ fn path(report: &Report, clock: &ReplayClock, id: &str, users: &[&Journey], path
 }
 
 /// Returns the success ratio of journeys in each bucket of ten seconds. Buckets without requests
-/// repeat the previous state.
+/// repeat the previous state. What the stand-in serves succeeds for users, but not on a path (no text).
 fn success(report: &Report, clock: &ReplayClock, journeys: &[&Journey], has_text: bool) -> Track {
     let mut buckets: BTreeMap<i64, Bucket> = BTreeMap::new();
-    let is_meant = |name: &str| journeys.iter().any(|journey| journey.name == name);
-    let outcomes = report.outcome.journeys.iter().filter(|outcome| is_meant(&outcome.name));
-    for bucket in outcomes.flat_map(|outcome| &outcome.buckets) {
-        let sum = buckets.entry(bucket.start).or_default();
-        (sum.requests, sum.ok) = (sum.requests + bucket.requests, sum.ok + bucket.ok);
+    for outcome in &report.outcome.journeys {
+        let Some(journey) = journeys.iter().find(|it| it.name == outcome.name) else { continue };
+        for bucket in &outcome.buckets {
+            let sum = buckets.entry(bucket.start).or_default();
+            sum.requests += bucket.requests;
+            if has_text || !uses_stand_in(report, journey, bucket.start) {
+                sum.ok += bucket.ok;
+            }
+        }
     }
     let objective = journeys.iter().map(|journey| journey.objective).fold(1.0, f64::min);
     let mut track = Track::absent();
@@ -246,8 +251,13 @@ fn success(report: &Report, clock: &ReplayClock, journeys: &[&Journey], has_text
             ratio if ratio >= 0.5 => Health::Degraded,
             _ => Health::Down,
         };
-        let text =
-            if has_text { format!("{:.0} %", (ratio * 100.0).floor()) } else { String::new() };
+        let text = match journeys {
+            _ if !has_text => String::new(),
+            [only] if health == Health::Ok && uses_stand_in(report, only, *start) => {
+                "stand-in".to_owned()
+            }
+            _ => format!("{:.0} %", (ratio * 100.0).floor()),
+        };
         track.push(clock.second(*start as f64), health, text);
     }
     track
@@ -262,4 +272,10 @@ fn curve(from: Area, to: Area, width: f64) -> String {
     let middle = f64::midpoint(turn, to_x);
     let straight = if turn > x + width / 2.0 { format!("H{turn:.0}") } else { String::new() };
     format!("M{x:.0} {y:.0}{straight}C{middle:.0} {y:.0} {middle:.0} {to_y:.0} {to_x:.0} {to_y:.0}")
+}
+
+/// Whether the stand-in serves a journey at the end of a bucket.
+fn uses_stand_in(report: &Report, journey: &Journey, bucket: i64) -> bool {
+    journey.entry == EntryPoint::DataCentre
+        && stand_in::is_active(&report.outcome.timeline, (bucket + WIDTH) as f64)
 }

@@ -3,24 +3,23 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use crate::storyline::{self, Row};
 use crate::success_series::{self, Series};
-use crate::terminal::WIDTH;
 use crate::terminal::sparkline::BLOCKS;
-use crate::terminal::text::{Paint, duration, paint};
+use crate::terminal::text::{Paint, paint, paragraph, thousands};
+use crate::terminal::width;
+use crate::{stand_in, storyline};
 use harness_explore::runs::RunSummary;
+use harness_scenario::outcome::Phase;
 use harness_scenario::outcome::buckets::Bucket;
-use harness_scenario::{Calendar, Scenario, escape};
+use harness_scenario::{Scenario, escape};
 
-/// The room for the scale beside the curve: `  10 min each from 12:00:00`.
-const SCALE_WIDTH: usize = 27;
+/// The room for the count beside the curve: `  14,805 of 15,280`.
+const COUNT_WIDTH: usize = 18;
 
 /// The success curves of a run.
 pub(super) struct Curve {
     series: Vec<Series>,
     name_width: usize,
-    /// The seconds per column.
-    step: i64,
     /// The period of each column. `None` separates two acts with a gap between them.
     columns: Vec<Option<Range<i64>>>,
 }
@@ -30,7 +29,7 @@ impl Curve {
         let series = success_series::select(scenario, run);
         let periods = if series.is_empty() { Vec::new() } else { storyline::periods(run) };
         let name_width = series.iter().map(|it| it.name.chars().count()).max().unwrap_or(0).max(8);
-        let room = WIDTH - SCALE_WIDTH - name_width - 4;
+        let room = width() - COUNT_WIDTH - name_width - 4;
         let columns = |step: i64| {
             let all = periods.iter().flat_map(move |period| {
                 let starts = period.clone().step_by(step as usize);
@@ -43,31 +42,55 @@ impl Curve {
         let step = steps
             .find(|step| columns(*step).nth(room).is_none())
             .expect("one column per period fits");
-        Curve { series, name_width, step, columns: columns(step).collect() }
+        Curve { series, name_width, columns: columns(step).collect() }
     }
 
     /// Returns the column that contains a time.
-    pub fn column_at(&self, at: f64) -> Option<i64> {
-        let contains = |it: &Range<i64>| it.contains(&(at.floor() as i64));
-        self.columns.iter().position(|it| it.as_ref().is_some_and(contains)).map(|n| n as i64)
+    fn column_at(&self, at: i64) -> Option<usize> {
+        self.columns.iter().position(|it| it.as_ref().is_some_and(|it| it.contains(&at)))
     }
 
-    /// Renders the curves above the markers of `rows`. Empty if the run has no requests.
-    pub fn render(&self, calendar: &Calendar, rows: &[Row]) -> String {
-        let (mut page, width) = (String::new(), self.name_width);
-        let Some(first) = self.columns.iter().flatten().next() else { return page };
-        let (step, from) = (duration(self.step as f64), calendar.time(first.start as f64));
-        let mut scale = paint(Paint::DIM, &format!("  {step} each from {from}"));
+    /// Labels the starts of the phases, and then other columns where there is room.
+    fn axis(&self, scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
+        let mut axis = vec![' '; self.columns.len() + 1];
+        let starts = phases.iter().skip(1).map(|it| it.start);
+        for at in starts.chain(self.columns.iter().step_by(6).flatten().map(|it| it.start)) {
+            let Some(column) = self.column_at(at) else { continue };
+            let label =
+                Vec::from_iter(format!("╷{}", storyline::clock(scenario, run, at as f64)).chars());
+            let end = column + label.len();
+            if column == 0 && axis.len() <= end {
+                axis.resize(end + 1, ' ');
+            }
+            if axis
+                .get(column.saturating_sub(1)..=end)
+                .is_some_and(|it| it.iter().all(|c| *c == ' '))
+            {
+                axis[column..end].copy_from_slice(&label);
+            }
+        }
+        String::from_iter(axis)
+    }
+
+    /// Renders the curves with their failed requests. Empty if the run has no requests.
+    pub fn render(&self, scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
+        if self.columns.is_empty() {
+            return String::new();
+        }
+        let width = self.name_width;
+        let axis = self.axis(scenario, run, phases);
+        let gap = " ".repeat(axis.chars().count() + 1 - self.columns.len());
+        let mut page = paint(Paint::DIM, &format!("  {:width$}  {axis} failed", "success")) + "\n";
         for series in &self.series {
             let cells = String::from_iter(self.columns.iter().map(|it| cell(series, it.as_ref())));
             let name = escape::terminal(&series.name);
-            let _ = writeln!(page, "  {name:width$}  {cells}{}", std::mem::take(&mut scale));
+            let shown =
+                Bucket::sum(series.buckets.iter().filter(|it| self.column_at(it.start).is_some()));
+            let [failed, all] = [shown.failed(), shown.requests].map(thousands);
+            let _ = writeln!(page, "  {name:width$}  {cells}{gap}{failed} of {all}");
         }
-        let label =
-            |n| rows.iter().filter_map(|it| it.marker).find(|it| it.1 == n).map_or(' ', |it| it.0);
-        let markers = String::from_iter((0..self.columns.len() as i64).map(label));
-        if !markers.trim().is_empty() {
-            let _ = writeln!(page, "  {:width$}  {}", "", paint(Paint::ACTOR, markers.trim_end()));
+        if let Some(text) = stand_in::describe(&run.timeline) {
+            paragraph(&mut page, &" ".repeat(width + 4), width + 4, &text);
         }
         page
     }

@@ -1,4 +1,4 @@
-//! The summary of `explain`: the tested story, and the changes that would have helped.
+//! The summary of `explain`: the changes that would have helped, and the tested story.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use super::overview;
 use crate::storyline;
 use crate::terminal::text::{Paint, paint, wrap};
 use crate::terminal::verdict::listed;
-use crate::terminal::{WIDTH, explanation};
+use crate::terminal::{explanation, width};
 use harness_explore::counterfactual::{Explanation, Role};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
@@ -14,9 +14,8 @@ use harness_scenario::internal::lists::{distinct, group_by, shorten};
 use harness_scenario::outcome::{StepResult, Violation, command};
 use harness_scenario::{Scenario, escape};
 
-/// The number of table rows, and the width of the first column.
+/// The number of table rows.
 const CHANGES_MAX: usize = 12;
-const CHANGE_WIDTH_MAX: usize = 54;
 
 /// Renders the summary of `found`, which explains `run` and is stored in the directory `cache`.
 pub fn explanation_screen(
@@ -33,8 +32,10 @@ pub fn explanation_screen(
         ),
         false => explanation::severity_line(scenario, found),
     };
-    page += &overview(scenario, run, &storyline::lines(scenario, run, Some(found)));
-    for block in [table(&storyline::changes(found)), remarks(scenario, run, found)] {
+    let mut story = overview(scenario, run, &storyline::lines(scenario, run, Some(found)), &[]);
+    story.pop();
+    let changes = table(&storyline::changes(found)) + &other_changes(found);
+    for block in [changes, story, remarks(scenario, run, found)] {
         if !block.is_empty() {
             page += &(block + "\n");
         }
@@ -54,29 +55,55 @@ pub fn explanation_screen(
 }
 
 /// Renders the changes. Unlike in a [`Table`](crate::terminal::Table), the first column wraps too.
-pub(super) fn table(rows: &[[String; 3]]) -> String {
+pub(super) fn table(rows: &[[String; 4]]) -> String {
     if rows.is_empty() {
         return String::new();
     }
     let shown = &rows[..rows.len().min(CHANGES_MAX)];
     let widest = |n: usize| shown.iter().map(|row| row[n].chars().count()).fold(6, usize::max);
-    let (left, middle) = (widest(0).min(CHANGE_WIDTH_MAX), widest(1));
-    let line = |change: &str, failed: &str, result: &str| {
-        format!("  {change:left$}  {failed:>middle$}  {result}").trim_end().to_owned()
+    let (left, middle) = (widest(0).min(width() * 2 / 5 + 2), widest(1));
+    let line = |change: &str, failed: &str, severity: &str, result: &str| {
+        format!("  {change:left$}  {failed:>middle$}  {severity:9} {result}").trim_end().to_owned()
     };
-    let mut page = paint(Paint::DIM, &line("change", "failed", "result")) + "\n";
-    for [change, failed, result] in shown {
-        let cells =
-            [wrap(change, left), vec![failed.clone()], wrap(result, WIDTH - left - middle - 6)];
-        for n in 0..cells[0].len().max(cells[2].len()) {
-            let [change, failed, result] =
+    let mut page = paint(Paint::DIM, &line("change", "failed", "severity", "result")) + "\n";
+    for [change, failed, severity, result] in shown {
+        let cells = [
+            wrap(change, left),
+            vec![failed.clone()],
+            vec![severity.clone()],
+            wrap(result, width().saturating_sub(left + middle + 16)),
+        ];
+        for n in 0..cells[0].len().max(cells[3].len()) {
+            let [change, failed, severity, result] =
                 cells.each_ref().map(|it| it.get(n).map_or("", String::as_str));
-            let _ = writeln!(page, "{}", line(change, failed, result));
+            let _ = writeln!(page, "{}", line(change, failed, severity, result));
         }
     }
     if rows.len() > shown.len() {
         let _ = writeln!(page, "  and {} more", rows.len() - shown.len());
     }
+    page
+}
+
+/// Lists the tested changes that are neither in the table nor among the remarks.
+fn other_changes(found: &Explanation) -> String {
+    let mut page = String::new();
+    let Some(all) = found.attribution() else { return page };
+    let shown = Vec::from_iter(all.changes.iter().flat_map(|it| &it.set).chain(&all.undecided));
+    let rest = found.changes().filter(|it| {
+        it.role != Role::Inconclusive
+            && it.severity <= found.severity
+            && !shown.contains(&&it.setting())
+    });
+    let (useless, helpful): (Vec<_>, Vec<_>) = rest.partition(|it| {
+        it.rare_event_differs
+            || (matches!(it.role, Role::Unchanged | Role::Worsens) && !found.is_cause(it))
+    });
+    for (label, changes) in [("also helps", helpful), ("no help", useless)] {
+        let settings = Vec::from_iter(changes.iter().map(|it| it.setting()));
+        listed(&mut page, label, Paint::DIM, &[settings.join(", ")]);
+    }
+    listed(&mut page, "undecided", Paint::WARN, storyline::undecided(found).as_slice());
     page
 }
 

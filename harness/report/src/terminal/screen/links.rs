@@ -1,10 +1,10 @@
-//! Prints a story with one link per line, and brackets its feedback loops.
+//! Prints the timeline, and brackets its feedback loops.
 
 use std::fmt::Write as _;
 
-use crate::storyline::Row;
-use crate::terminal::WIDTH;
+use crate::story_rows::{Item, Row};
 use crate::terminal::text::{Paint, paint, wrap};
+use crate::terminal::width;
 use harness_explore::story::{Basis, LineKind};
 
 /// The end of a loop's first line.
@@ -12,41 +12,94 @@ const LOOP_START: &str = " ◄─┐ loop";
 
 /// One printed line.
 struct Printed {
-    /// The styled marker and time.
+    /// The styled time and check mark.
     margin: String,
     text: String,
     /// The loop that this line belongs to, if it starts a row.
     feedback: Option<usize>,
 }
 
-/// Renders the rows.
-pub(super) fn render(rows: &[Row]) -> String {
-    let time_width = rows.iter().map(|it| it.time.chars().count()).max().unwrap_or(0).max(8);
-    let has_tests = rows.iter().any(|it| it.line.basis == Basis::Tested);
-    let margin_width = time_width + if has_tests { 5 } else { 4 };
+/// Returns the text that joins `next` to the row before it, if they can share a line.
+fn joint(row: &Row, next: &Row, after: &[Item]) -> Option<&'static str> {
+    let is_same = row.time == next.time && next.day.is_empty() && row.line.basis == next.line.basis;
+    if !is_same || row.feedback.is_some() || next.feedback.is_some() {
+        return None;
+    }
+    if row.line.kind == LineKind::InForce && next.line.kind == LineKind::InForce {
+        return Some("; ");
+    }
+    // An arrow below the line continues from its end, so `row` must have no other effect there.
+    let mut depths = after.iter().filter_map(as_row).map(|it| it.line.depth);
+    let has_sibling = depths.find(|it| *it <= next.line.depth) == Some(next.line.depth);
+    (next.line.depth > row.line.depth && !has_sibling).then_some(" → ")
+}
+
+fn as_row(item: &Item) -> Option<&Row> {
+    match item {
+        Item::Row(row) => Some(row),
+        Item::Phase(_) => None,
+    }
+}
+
+/// Puts simultaneous steps, and chains of immediate effects, on one line.
+fn join(items: &mut Vec<Item>) {
+    for n in (1..items.len()).rev() {
+        if let [Item::Row(row), Item::Row(next), after @ ..] = &mut items[n - 1..]
+            && let Some(joint) = joint(row, next, after)
+        {
+            row.line.text += &format!("{joint}{}", next.line.text);
+            for item in after {
+                match item {
+                    Item::Row(it) if it.line.depth > next.line.depth => it.line.depth -= 1,
+                    Item::Row(_) => break,
+                    Item::Phase(_) => {}
+                }
+            }
+            items.remove(n);
+        }
+    }
+}
+
+/// Renders the timeline.
+pub(super) fn render(mut items: Vec<Item>) -> String {
+    join(&mut items);
+    let rows = || items.iter().filter_map(as_row);
+    let day_width = rows().map(|it| it.day.len()).fold(1, usize::max);
+    let time_width = rows().map(|it| it.time.len()).fold(0, usize::max);
+    let has_tests = rows().any(|it| it.line.basis == Basis::Tested);
+    let margin_width = day_width + time_width + 3 + usize::from(has_tests);
+    let has_loop = |items: &[Item]| items.iter().filter_map(as_row).any(|it| it.feedback.is_some());
     let mut lines = Vec::new();
-    for (n, Row { line, time, marker, feedback }) in rows.iter().enumerate() {
+    for (n, item) in items.iter().enumerate() {
+        let Row { line, day, time, feedback } = match item {
+            Item::Row(row) => row,
+            Item::Phase(heading) => {
+                let (left, right) = heading.split_at(margin_width.min(heading.len()));
+                let is_inside = has_loop(&items[..n]) && has_loop(&items[n..]);
+                // A bracket is aligned with the text, so the margin must keep its width there.
+                let (margin, text) = match is_inside {
+                    true => (format!("{left:margin_width$}"), right.to_owned()),
+                    false => (paint(Paint::HEAD, heading), String::new()),
+                };
+                lines.push(Printed { margin, text, feedback: None });
+                continue;
+            }
+        };
         let lead = match line.depth {
             0 => String::new(),
             depth => format!("{}→ ", "  ".repeat(depth - 1)),
-        };
-        let text = match (line.kind, line.basis) {
-            (LineKind::InForce, _) | (_, Basis::Untested) => format!("untested: {}", line.text),
-            _ => line.text.clone(),
         };
         let check = match line.basis {
             Basis::Tested => paint(Paint::GOOD, "✓"),
             _ => " ".repeat(usize::from(has_tests)),
         };
-        let has_loop = |rows: &[Row]| rows.iter().any(|it| it.feedback.is_some());
-        let bracket = if has_loop(&rows[..=n]) && has_loop(&rows[n..]) { LOOP_START } else { "" };
+        let bracket = if has_loop(&items[..=n]) && has_loop(&items[n..]) { LOOP_START } else { "" };
         let indent = lead.chars().count();
         let mut parts =
-            wrap(&text, WIDTH - margin_width - indent - bracket.chars().count()).into_iter();
-        let marker = paint(Paint::ACTOR, &marker.map_or(' ', |it| it.0).to_string());
-        let time = paint(Paint::DIM, &format!("{time:time_width$}"));
+            wrap(&line.text, width() - margin_width - indent - bracket.chars().count()).into_iter();
+        let time = paint(Paint::DIM, &format!("{day:day_width$} {time:time_width$}"));
         lines.push(Printed {
-            margin: format!("{marker} {time} {check} "),
+            margin: format!("{time} {check} "),
             text: lead + &parts.next().unwrap_or_default(),
             feedback: *feedback,
         });
@@ -58,7 +111,7 @@ pub(super) fn render(rows: &[Row]) -> String {
     }
     bracket_loops(&mut lines);
     lines.iter().fold(String::new(), |mut page, line| {
-        let _ = writeln!(page, "{}{}", line.margin, line.text);
+        let _ = writeln!(page, "{}", format!("{}{}", line.margin, line.text).trim_end());
         page
     })
 }

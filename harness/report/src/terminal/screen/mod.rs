@@ -1,6 +1,6 @@
 //! The one-screen summaries that `run`, `replay` and `explain` print by default.
 //!
-//! Each has a headline, the success curve ([`curve`]), one story line per link ([`links`]), and the
+//! Each has a headline, the success curve ([`curve`]), the timeline ([`links`]), and the
 //! next command. It omits detail, but never a warning. Scripts read the severity, `digest` and
 //! `replay` lines, so these come from the same code as on the long pages.
 
@@ -16,15 +16,16 @@ use std::fmt::Write as _;
 
 use super::text::{Paint, paint, paragraph, wrap};
 use super::verdict::{self, listed};
-use super::{WIDTH, header, real_programs};
+use super::{header, real_programs, width};
 use crate::headline::{self, Headline};
+use crate::story_rows::{self, Item};
 use crate::{figures, storyline};
 use curve::Curve;
-use harness_explore::runs::RunSummary;
+use harness_explore::runs::{RunSummary, conditioned_seeds};
 use harness_explore::story::{Line, LineKind, summarize};
 use harness_scenario::internal::lists::distinct;
-use harness_scenario::outcome::{Severity, command};
-use harness_scenario::{Outcome, Scenario, escape};
+use harness_scenario::outcome::{Phase, Severity, command};
+use harness_scenario::{BUILT_IN, Outcome, Scenario, escape};
 
 /// The number of downtimes, and of violations per checker. The rest are only counted.
 const REPEATS_MAX: usize = 3;
@@ -42,8 +43,14 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     let run = summarize(scenario, outcome);
     let lines = storyline::lines(scenario, &run, None);
     let has_states = lines.iter().any(|it| it.kind == LineKind::State);
-    let title = wrap(&format!("{} · seed {}", scenario.title, outcome.seed), WIDTH).join("\n");
-    let mut page = paint(Paint::DIM, &title) + "\n" + &overview(scenario, &run, &lines);
+    let mut title = wrap(&scenario.title, width()).join("\n");
+    let seed = format!(" · seed {}", outcome.seed);
+    let used = title.lines().next_back().unwrap_or_default().chars().count();
+    title += &if used + seed.len() > width() { format!("\nseed {}", outcome.seed) } else { seed };
+    let mut page = paint(Paint::DIM, &title) + "\n";
+    let phases = headline::phases(outcome);
+    page += &top_lines(scenario, &run, phases);
+    page += &overview(scenario, &run, &lines, phases);
     page += &real_programs::log_tails(scenario, outcome);
 
     let first = headline::reasons(outcome).into_iter();
@@ -53,13 +60,17 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
         listed(&mut page, "failures", Paint::BAD, &figures::failures(scenario, outcome, 2));
     }
     verdict::downtimes(&mut page, scenario, outcome, REPEATS_MAX);
-    lost_quota(&mut page, scenario, outcome);
+    missed_rare_event(&mut page, scenario, outcome, &run);
     verdict::findings(&mut page, scenario, outcome, REPEATS_MAX);
+    listed(&mut page, "inputs", Paint::WARN, &[inputs(scenario, outcome).join("; ")]);
     for (label, style, text) in header::inputs(scenario, outcome) {
         listed(&mut page, label, style, &[text]);
     }
     let next = escape::terminal(&next_command(scenario, outcome));
     let _ = writeln!(page, "  {}{next}", paint(Paint::HEAD, &format!("{:12}", "next")));
+    if let Some(arguments) = shorter_explanation(scenario, outcome) {
+        let _ = writeln!(page, "{:14}in a checkout: cargo run -- {arguments}", "");
+    }
     listed(
         &mut page,
         "more",
@@ -69,40 +80,87 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     page
 }
 
-/// Renders the headline, the curve and the story, followed by an empty line.
-fn overview(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> String {
-    let (mut page, headline) = (String::new(), Headline::of_summary(run));
-    let title = headline.title().to_uppercase() + "  ";
+/// Renders the headline. Its severity holds for the whole period that follows it.
+fn top_lines(scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
+    let headline = Headline::of_summary(run);
+    let is_mixed = run.severity == Severity::Total && phases.iter().any(|it| it.name == "partial");
+    let title = if is_mixed { "outage" } else { headline.title() }.to_uppercase() + "  ";
+    let mut lines = headline::outages(scenario, run, phases);
+    if lines.is_empty() || !run.violations.is_empty() {
+        lines.extend(headline::losses(scenario, run));
+    }
+    let mut page = String::new();
     let mut first = paint(verdict::headline_style(headline), &title);
-    for loss in headline::losses(scenario, run) {
-        paragraph(&mut page, &first, title.len(), &loss);
+    for line in lines {
+        paragraph(&mut page, &first, title.len(), &line);
         first = " ".repeat(title.len());
     }
-    let curve = Curve::of(scenario, run);
-    let mut rows = storyline::rows(scenario, run, lines, 1, |at| curve.column_at(at));
-    // The `violations` lines have the full text, so only a violation with a link is repeated.
-    let mut next_depths = Vec::from_iter(rows.iter().skip(1).map(|it| it.line.depth)).into_iter();
-    rows.retain(|it| {
-        next_depths.next().unwrap_or(0) + it.line.depth > 0 || it.line.kind != LineKind::Violation
-    });
-    page += &curve.render(&scenario.calendar, &rows);
-    page + &links::render(&rows) + "\n"
+    page
 }
 
-fn lost_quota(page: &mut String, scenario: &Scenario, outcome: &Outcome) {
-    let pools =
-        distinct(outcome.stuck_pools().map(|it| format!("{} on {}", it.resource, it.apiserver)));
-    if !pools.is_empty() {
-        let why = match scenario.directed_race(&outcome.settings) {
-            Some(_) => "`race=directed` forces the race",
-            None => "the real race is far rarer",
-        };
-        listed(page, "lost quota", Paint::WARN, &[format!("{} ({why})", pools.join(", "))]);
+/// Renders the curve and the timeline, followed by an empty line.
+fn overview(scenario: &Scenario, run: &RunSummary, lines: &[Line], phases: &[Phase]) -> String {
+    let mut items = story_rows::timeline(scenario, run, lines, phases);
+    // The `violations` lines have the full text.
+    items.retain(|it| !matches!(it, Item::Row(row) if row.line.kind == LineKind::Violation));
+    Curve::of(scenario, run).render(scenario, run, phases) + &links::render(items) + "\n"
+}
+
+/// Lists what the scenario sets, and a reader could take for a result.
+fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
+    let mut all = Vec::new();
+    if !scenario.references.is_empty() || !scenario.phases.is_empty() {
+        all.push("step times".to_owned());
+        let sizes =
+            scenario.numbers.iter().filter(|it| ["services", "workers"].contains(&&*it.name));
+        all.extend(sizes.map(|it| format!("{} {}", outcome.settings.number(&it.name), it.name)));
     }
+    if outcome.stuck_pools().next().is_some() {
+        all.push(match scenario.directed_race(&outcome.settings) {
+            Some(_) => "`race=directed` forces the gRPC race".to_owned(),
+            None => "a gRPC race made far likelier than in production".to_owned(),
+        });
+    }
+    all
+}
+
+/// Says that the rare event did not occur, and how to direct it.
+fn missed_rare_event(page: &mut String, scenario: &Scenario, outcome: &Outcome, run: &RunSummary) {
+    let Some(event) = &scenario.rare_event else { return };
+    let act = run.acts.iter().position(|it| it.name == event.act);
+    let is_whole = outcome.until.as_ref().is_none_or(|it| *it == event.act);
+    let has_ended = act.is_some_and(|n| is_whole || n + 1 < run.acts.len());
+    if conditioned_seeds::occurred(event, run) || !has_ended {
+        return;
+    }
+    let is_directed = scenario.directed_race(&outcome.settings).is_some();
+    let when = if is_directed {
+        "even though it was directed"
+    } else {
+        "with this seed and these settings"
+    };
+    listed(page, "rare event", Paint::WARN, &[format!("the race did not occur {when}")]);
+    let mut directed = outcome.settings.clone();
+    if !is_directed && directed.set(scenario, "race=directed").is_ok() {
+        let command = escape::terminal(&command("run", scenario, &directed, outcome.seed));
+        let _ = writeln!(page, "  {:12}{command}", "direct it");
+    }
+}
+
+/// Returns the arguments that explain the `-short` version of an unchanged built-in scenario.
+fn shorter_explanation(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
+    let short = format!("{}-short", scenario.found_by);
+    let applies = outcome.severity != Severity::Ok
+        && outcome.settings.non_defaults(scenario).next().is_none()
+        && BUILT_IN.iter().any(|(name, _)| *name == short);
+    applies.then(|| format!("explain {short} --seed {}", outcome.seed))
 }
 
 /// Suggests `explain` if it has something to test and accepts the run, and otherwise the report.
 fn next_command(scenario: &Scenario, outcome: &Outcome) -> String {
+    if let Some(arguments) = shorter_explanation(scenario, outcome) {
+        return format!("anatomy {arguments}");
+    }
     let has_failed = outcome.severity != Severity::Ok || !outcome.violations.is_empty();
     let can_vary = scenario.acts.iter().any(|act| !act.steps.is_empty())
         || scenario.factors.iter().any(|factor| factor.levels.len() > 1);

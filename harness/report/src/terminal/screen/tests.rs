@@ -36,14 +36,17 @@ fn line(kind: LineKind, at: i32, depth: usize, text: &str, causes: &[usize]) -> 
 
 fn plain(page: &str) -> String {
     let page = strip_str(page).to_string();
-    let mut lines = page.lines().filter(|line| !line.contains("anatomy "));
-    assert!(lines.all(|line| line.chars().count() <= WIDTH), "{page}");
+    let mut lines =
+        page.lines().filter(|line| !line.contains("anatomy ") && !line.contains("cargo run"));
+    assert!(lines.all(|line| line.chars().count() <= width()), "{page}");
     page
 }
 
 fn top(outcome: &Outcome, lines: &[Line]) -> String {
     let scenario = fixtures::request().scenario;
-    plain(&overview(&scenario, &summarize(&scenario, outcome), lines))
+    let run = summarize(&scenario, outcome);
+    let phases = headline::phases(outcome);
+    plain(&(top_lines(&scenario, &run, phases) + &overview(&scenario, &run, lines, phases)))
 }
 
 fn screen(outcome: &Outcome) -> String {
@@ -51,7 +54,7 @@ fn screen(outcome: &Outcome) -> String {
 }
 
 #[test]
-fn overview_has_a_headline_a_marked_curve_and_a_bracket_per_loop() {
+fn overview_has_a_headline_a_curve_phases_and_a_bracket_per_loop() {
     let mut lines = [
         line(LineKind::Step, 10, 0, "a surge begins", &[]),
         line(LineKind::State, 74, 1, "web retries", &[0, 3]),
@@ -60,46 +63,56 @@ fn overview_has_a_headline_a_marked_curve_and_a_bracket_per_loop() {
         line(LineKind::State, 80, 1, "api retries", &[0, 5]),
         line(LineKind::State, 81, 2, "dns is full", &[4]),
         line(LineKind::End, 130, 0, "the surge ends", &[]),
-        line(LineKind::InForce, 15, 0, "a clock jumps", &[]),
+        line(LineKind::InForce, 170, 0, "a clock jumps", &[]),
     ];
     for n in [1, 3, 4, 5] {
         (lines[n].in_loop, lines[n].basis) = (true, Basis::Tested);
     }
     let expected = "\
-PARTIAL OUTAGE  current-payment, 14:11:20 to 14:12:20: 60 of 60 requests failed
-  current-payment  ████████▁▁▁▁▁▁████  10 s each from 14:10:00
-                    1           2
-1 14:10:10   a surge begins
+TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min)
+  success                  ╷14:11:20   failed
+  current-payment  ████████▁▁▁▁▁▁████  60 of 180
+  14:10:10   a surge begins
   14:11:14 ✓ → web retries     ◄─┐ loop
   14:11:15     → web is killed   │
   14:11:19 ✓   → db is full    ──┘
+TOTAL OUTAGE
   14:11:20 ✓ → api retries   ◄─┐ loop
   14:11:21 ✓   → dns is full ──┘
-1 14:10:15   untested: a clock jumps
-2 14:12:10   the surge ends
+  14:12:10   the surge ends
+RECOVERED
+  14:12:50   a clock jumps
 
 ";
-    let partial = Outcome { severity: Severity::Partial, ..outcome(&[(0, 180)], 80..140) };
-    assert_eq!(top(&partial, &lines), expected);
+    assert_eq!(top(&outcome(&[(0, 180)], 80..140), &lines), expected);
 }
 
 #[test]
-fn later_cause_stays_above_its_effect() {
+fn distant_cause_gets_a_letter_and_an_unlinked_step_no_mark() {
     let lines = [
+        line(LineKind::Step, 5, 0, "a quota", &[]),
+        line(LineKind::InForce, 10, 0, "a delay", &[]),
         line(LineKind::Step, 20, 0, "a deletion", &[]),
-        line(LineKind::Step, 10, 0, "a quota", &[]),
-        line(LineKind::State, 20, 1, "no pod", &[0, 1]),
-        line(LineKind::InForce, 5, 0, "a delay", &[]),
+        line(LineKind::State, 20, 1, "no pod", &[0, 2]),
     ];
     let page = top(&outcome(&[(0, 60)], 20..30), &lines);
-    let order = ["a deletion", "a quota", "no pod", "a delay"];
-    assert!(order.map(|it| page.find(it).expect(it)).is_sorted(), "{page}");
+    let expected = "[A] a quota\n  14:10:10  a delay\n  14:10:20  a deletion → no pod (with A)\n";
+    assert!(page.contains(expected), "{page}");
+}
+
+#[test]
+fn screen_fits_a_narrow_terminal() {
+    for columns in [60, 80, 100] {
+        crate::terminal::set_width(columns);
+        let page = screen(&fixtures::outcome(&fixtures::request()));
+        assert!(width() == columns && page.contains("current-payment"), "{page}");
+    }
 }
 
 #[test]
 fn curve_of_a_long_run_fits_and_keeps_a_short_dip() {
     let page = top(&outcome(&[(0, 14_400)], 7000..7001), &[]);
-    assert!(page.contains("█▇█") && page.contains("5 min each"), "{page}");
+    assert!(page.contains("█▇█") && page.contains("1 of 14,400"), "{page}");
 }
 
 #[test]
@@ -108,21 +121,25 @@ fn curve_includes_an_earlier_act_only_if_it_has_failures() {
     let lines = [-90_010, -89_990].map(|at| line(LineKind::Step, at, 0, "a step", &[]));
     let page = top(&outcome(&acts, -89_990..-89_920), &lines);
     assert!(page.contains(" █▁▁▁▁▁▁▁████┊███ "), "{page}");
-    assert!(page.contains("\n  warm-up     a step\n1 Thu 26 Oct  a step\n"), "{page}");
+    assert!(
+        page.contains(" warm-up   a step\nTOTAL OUTAGE\nThu 26 Oct 13:10:10  a step\n"),
+        "{page}"
+    );
     assert!(top(&outcome(&acts, 10..20), &lines).contains(" █▁█ "));
 }
 
 #[test]
-fn long_texts_wrap_and_further_untested_steps_are_counted() {
-    let mut lines = vec![line(LineKind::InForce, 5, 0, "a fault", &[]); 9];
+fn long_texts_wrap_and_further_unlinked_steps_are_counted() {
+    let mut lines = vec![line(LineKind::InForce, 5, 0, "a fault", &[]); 18];
     lines[0] = line(LineKind::State, 5, 80, &"word ".repeat(60), &[]);
     lines[0].in_loop = true;
     let page = top(&outcome(&[(0, 60)], 10..20), &lines);
-    assert_eq!(
-        ["word", "a fault", "untested: 5 more steps"].map(|it| page.matches(it).count()),
-        [60, 3, 1]
-    );
-    let rows = vec![["word ".repeat(20), "1,000".to_owned(), "prevents it ".repeat(9)]; 14];
+    assert_eq!(["word", "fault", "5 later steps"].map(|it| page.matches(it).count()), [60, 12, 1]);
+    let rows =
+        vec![
+            ["word ".repeat(20), "1,000".to_owned(), "ok".to_owned(), "prevents it ".repeat(9)];
+            14
+        ];
     let table = plain(&explanation::table(&rows));
     assert!(table.matches("word").count() == 240 && table.ends_with("and 2 more\n"), "{table}");
 }
@@ -133,7 +150,7 @@ fn lines_for_scripts_equal_those_of_the_verdict() {
     for outcome in [fixtures::outcome(&request), outcome(&[(0, 60)], 0..0), outcome(&[], 0..0)] {
         let (page, verdict) =
             (screen(&outcome), plain(&verdict::verdict(&request.scenario, &outcome)));
-        assert!(page.lines().count() <= 25, "{page}");
+        assert!(page.lines().count() <= 30, "{page}");
         for label in [outcome.severity.name(), "digest", "replay"] {
             let is_own = |line: &&str| line.starts_with(&format!("  {label} "));
             let expected = verdict.lines().find(is_own).expect(label);
@@ -209,7 +226,7 @@ fn explanation_keeps_warnings_requested_sections_and_lines_for_scripts() {
 fn next_command_is_one_that_accepts_the_run() {
     let scenario = fixtures::request().scenario;
     let mut failed = outcome(&[(0, 60)], 10..20);
-    assert_eq!(next_command(&scenario, &failed), "anatomy explain monzo-2017 --seed 7");
+    assert_eq!(next_command(&scenario, &failed), "anatomy explain monzo-2017-short --seed 7");
     let change = harness_scenario::recipe::Change::parse(&scenario, "14:20=mesh-restart:off");
     failed.settings =
         failed.settings.then(&scenario, &change.expect("a change")).expect("a recipe");

@@ -2,16 +2,16 @@
 
 use std::ops::{Add, Range};
 
-use harness_scenario::outcome::State;
+use harness_scenario::outcome::{State, StateKind};
 
 /// Routine states, such as a starting pod, last less than this. Smaller differences are noise.
-pub(super) const SECONDS_MIN: f64 = 5.0;
+pub(crate) const SECONDS_MIN: f64 = 5.0;
 /// The same for the number of requests or events.
 const COUNT_MIN: f64 = 10.0;
 
 /// How much of a state a run has in a time window.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Amount {
+pub(crate) struct Amount {
     pub periods: usize,
     pub seconds: f64,
     pub count: f64,
@@ -55,6 +55,16 @@ impl Amount {
     }
 }
 
+/// Whether `state` is a kill that `other` has as often as `run`. A kill's state lasts until the
+/// restart, so whatever delays the restart prolongs the state without causing a kill.
+pub(crate) fn has_same_kills(state: &State, run: &[State], other: &[State]) -> bool {
+    let kills = |all: &[State]| -> u64 {
+        all.iter().filter(|it| it.key() == state.key()).map(|it| it.count).sum()
+    };
+    matches!(state.kind, StateKind::ProbeKills | StateKind::OutOfMemory)
+        && kills(other) >= kills(run)
+}
+
 impl Add for Amount {
     type Output = Amount;
 
@@ -70,7 +80,6 @@ impl Add for Amount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use harness_scenario::outcome::StateKind;
 
     fn retries(subject: &str, start: f64, end: f64, count: u64) -> State {
         let mut state = State::new(StateKind::Retrying, subject, start, Some(end));

@@ -12,8 +12,8 @@ pub struct Line {
     pub kind: LineKind,
     /// The time in seconds from the scenario's zero. A time before the first act is in the warm-up.
     pub at: Option<f64>,
-    /// 0 if no cause is claimed. Otherwise the line follows from the nearest line above with a
-    /// smaller depth.
+    /// Unless it is 0, the line follows from the nearest line above with a smaller depth.
+    /// `causes` has all its links.
     pub depth: usize,
     /// One clause, without the time and without a full stop.
     pub text: String,

@@ -2,7 +2,7 @@
 
 use super::Experiments;
 use super::failure::{Failure, TestedStep};
-use super::tree::Tree;
+use super::findings::Findings;
 use crate::attribution::Interaction;
 use crate::counterfactual::Mechanism;
 use crate::counterfactual::but_for::{ButFor, rare_event_differs};
@@ -25,7 +25,7 @@ struct Condition<'a> {
 pub(super) fn add(
     on: &Experiments,
     failure: &Failure,
-    tree: &mut Tree,
+    findings: &mut Findings,
     all: &mut Vec<Interaction>,
 ) -> Result<(), String> {
     let conditions = conditions(on, failure);
@@ -53,7 +53,7 @@ pub(super) fn add(
         if let Some(mut mechanism) = mechanism {
             mechanism.only_with_both.sort_by_key(|state| !failure.depends_on(on, state));
             let how = mechanism.describe(["the first", "the second"]).join("; ");
-            tree.add_note(format!("{} combine in this run; {how}", names.join(" and ")));
+            findings.add_note(format!("{} combine in this run; {how}", names.join(" and ")));
             all.push(Interaction { conditions, mechanism });
         }
     }

@@ -2,24 +2,22 @@
 
 use std::sync::Arc;
 
-use super::attribute::attribute;
-use super::but_for::{but_for, but_for_steps};
-use super::cause_search::{find_causes, run_without};
-use super::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
-use super::necessity::necessity;
-use super::outages::explain_outages;
-use super::removal::planned;
-use super::step_order::order;
-use super::violations::explain_violations;
-use super::windows::windows;
 use crate::assumptions::assumptions;
+use crate::counterfactual::Explanation;
+use crate::counterfactual::but_for::{but_for, but_for_steps};
+use crate::counterfactual::cause_search::{find_causes, run_without};
+use crate::counterfactual::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
+use crate::counterfactual::necessity::necessity;
+use crate::counterfactual::outages::explain_outages;
+use crate::counterfactual::removal::{planned, removable_steps};
+use crate::counterfactual::step_order::order;
+use crate::counterfactual::violations::explain_violations;
+use crate::counterfactual::windows::windows;
+use crate::experiments::{Retests, attribute};
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs};
-use crate::story::story;
 use harness_analysis::stats::Verdict;
-use harness_scenario::Settings;
 use harness_scenario::outcome::{Severity, StepOutcome};
-
-pub use super::explanation::Explanation;
+use harness_scenario::{Scenario, Settings};
 
 /// The run to explain, and the extent of the analysis.
 #[derive(Clone, Debug)]
@@ -41,6 +39,7 @@ pub struct Plan {
 /// # Errors
 /// As [`Runs::execute`].
 pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
+    runs.expect_runs(expected_runs(runs.scenario(), plan));
     let query = RunQuery::new(plan.settings.clone(), plan.seed, Extent::FullRun);
     let base: Arc<RunSummary> = runs.reference("the run itself", &query)?;
     let target = plan.target.unwrap_or(base.severity.max(Severity::Degraded));
@@ -104,16 +103,27 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     }
     if let Some(period) = &base.degradation {
         let mut causes = std::mem::take(&mut found.causes);
-        super::outages::count_remaining(runs, (&base, period), &found, &mut causes)?;
+        crate::counterfactual::outages::count_remaining(
+            runs,
+            (&base, period),
+            &found,
+            &mut causes,
+        )?;
         found.causes = causes;
     }
     found.outages = explain_outages(runs, &base, &found)?;
     found.violations = explain_violations(runs, &base, &found)?;
+    let retests = Retests::run(runs, &base, &found)?;
+    retests.mark_undecided(&mut found);
     found.assign_roles(runs.scenario());
-    found.story = story(runs.scenario(), &base, Some(&found));
-    attribute(runs, &base, &mut found)?;
+    found.story = attribute(runs, &base, &found, &retests)?;
     found.latent_conditions = latent_conditions(runs, &base, &found)?;
     Ok(Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found })
+}
+
+/// Estimates the number of runs: one for each step and factor, and a dozen to confirm the causes.
+fn expected_runs(scenario: &Scenario, plan: &Plan) -> usize {
+    removable_steps(scenario).count() + (scenario.factors.len() + 1) * (1 + plan.pairs) + 12
 }
 
 /// Returns the latent conditions. The run without a step decides which events are its effects.

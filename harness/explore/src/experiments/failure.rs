@@ -4,12 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Experiments;
-use crate::counterfactual::amount::Amount;
+use crate::causes::amount::{Amount, has_same_kills};
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::own_factor::step_of_factor;
 use crate::counterfactual::{Cause, Role};
 use crate::runs::{Focus, RunSummary};
-use crate::story::Line;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{OutagePeriod, Severity, State};
 
@@ -34,7 +33,6 @@ pub(super) struct Failure<'a> {
 pub(super) struct TestedStep<'a> {
     /// The index into the run's steps.
     pub index: usize,
-    pub line: Line,
     pub at: f64,
     /// Its name in a clause: `the surge step at 12:00:20`.
     pub name: String,
@@ -49,7 +47,8 @@ pub(super) struct TestedStep<'a> {
 impl TestedStep<'_> {
     /// Whether `state` vanishes or shrinks within `window` in the run without this step.
     pub fn owns(&self, on: &Experiments, state: &State, window: &Range<f64>) -> bool {
-        shrinks_in(on, &self.without, state, window)
+        let other = self.without.states.as_deref().unwrap_or_default();
+        shrinks_in(on, &self.without, state, window) && !has_same_kills(state, on.states(), other)
     }
 
     /// Whether `other` is a rule or a response that does not run without this step.
@@ -158,10 +157,16 @@ fn tested_steps<'a>(
 ) -> Result<Vec<TestedStep<'a>>, String> {
     let mut all = Vec::new();
     for (index, outcome) in on.base.steps.iter().enumerate() {
-        let Some((step, (line, at))) = on.planned(index).zip(on.step_line(index)) else { continue };
+        let Some((step, (_, at))) = on.planned(index).zip(on.step_line(index)) else { continue };
         let removal = on.found.removal_of(step).map(|it| &it.factor);
         let removes = |name: &String| Some(name) == removal;
-        let sets = |name: &String| step_of_factor(&on.scenario, name) == Some(step.number);
+        // A factor can set a value of a step that the failure does not need.
+        let is_needed = on
+            .found
+            .removal_of(step)
+            .is_none_or(|it| !matches!(it.role, Role::Unchanged | Role::Worsens));
+        let sets =
+            |name: &String| is_needed && step_of_factor(&on.scenario, name) == Some(step.number);
         // If no single step of a factor is needed, the factor's steps are a cause together.
         let groups = |name: &String| {
             let names = failure.causes.iter().flat_map(|it| &it.conditions);
@@ -179,7 +184,7 @@ fn tested_steps<'a>(
             Some(cause) => on.found.changes_named(&cause.conditions),
             None => failure.worsened_by.iter().copied().filter(|it| removes(&it.factor)).collect(),
         };
-        if changes.is_empty() {
+        if changes.is_empty() || on.refuted.contains(&index) {
             continue;
         }
         let name = match step.rule {
@@ -187,7 +192,7 @@ fn tested_steps<'a>(
             None => format!("the {} step at {}", outcome.keyword(), on.time(at)),
         };
         let without = on.run_with(&changes)?;
-        all.push(TestedStep { index, line, at, name, cause, changes, without });
+        all.push(TestedStep { index, at, name, cause, changes, without });
     }
     all.sort_by(|one, other| one.at.total_cmp(&other.at));
     Ok(all)

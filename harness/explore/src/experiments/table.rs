@@ -8,6 +8,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::runs::RunSummary;
 use crate::story::describe_change;
 use harness_scenario::internal::lists;
+use harness_scenario::outcome::Severity;
 
 /// Returns the failed requests of a whole run.
 pub(super) fn failed(run: &RunSummary) -> u64 {
@@ -35,7 +36,7 @@ pub(super) fn rows(on: &Experiments, failures: &[Failure]) -> Result<Vec<ChangeR
     }
     let preventing = all.len();
     for cause in usable(&on.found.causes) {
-        all.push(of_cause(cause, format!("keeps the run below {}", on.found.target.name()))?);
+        all.push(of_cause(cause, format!("prevents {}", on.found.target.noun()))?);
     }
     for failure in failures {
         for change in &failure.worsened_by {
@@ -54,23 +55,46 @@ pub(super) fn rows(on: &Experiments, failures: &[Failure]) -> Result<Vec<ChangeR
         let twin = settings(&on.found.changes_named(&cause.conditions));
         rows.retain(|row| row.set != twin);
     }
+    // With several outages, the severity says more than a list of them.
+    for row in rows.iter_mut().filter(|it| failures.len() > 1 && it.seeds.is_none()) {
+        if let Some(effect) = effect_on_severity(on, row.severity) {
+            row.effect = effect;
+        }
+    }
+    for retest in &on.retests.helpful {
+        let effect = effect_on_severity(on, retest.run.severity).unwrap_or("reduces it".to_owned());
+        let new = row_of(on, &[&retest.change], &retest.run, effect);
+        rows.retain(|it| it.set != new.set);
+        rows.push(ChangeRow { directed: true, ..new });
+    }
     rows.sort_by_key(|row| (row.seeds.is_some_and(|(hits, all)| hits < all), row.failed));
     Ok(rows)
 }
 
+fn effect_on_severity(on: &Experiments, severity: Severity) -> Option<String> {
+    (severity < on.base.severity && on.base.violations.is_empty()).then(|| match severity {
+        Severity::Ok => "prevents it".to_owned(),
+        _ => format!("prevents {}", on.base.severity.noun()),
+    })
+}
+
 fn settings(changes: &[&ButFor]) -> Vec<String> {
-    changes.iter().map(|it| format!("{}={}", it.factor, it.to)).collect()
+    changes.iter().map(|it| it.setting()).collect()
 }
 
 fn row(on: &Experiments, changes: &[&ButFor], effect: String) -> Result<ChangeRow, String> {
-    let run = on.run_with(changes)?;
+    Ok(row_of(on, changes, &*on.run_with(changes)?, effect))
+}
+
+fn row_of(on: &Experiments, changes: &[&ButFor], run: &RunSummary, effect: String) -> ChangeRow {
     let texts = changes.iter().map(|it| describe_change(&on.scenario, on.base, it));
-    Ok(ChangeRow {
+    ChangeRow {
         text: Vec::from_iter(texts).join(" and "),
         set: settings(changes),
-        failed: failed(&run),
+        failed: failed(run),
         severity: run.severity,
         effect,
         seeds: None,
-    })
+        directed: false,
+    }
 }

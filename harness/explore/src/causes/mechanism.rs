@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::amount::Amount;
+use super::amount::{Amount, has_same_kills};
 use crate::runs::RunSummary;
 use harness_scenario::describe_duration;
 use harness_scenario::internal::lists;
@@ -76,9 +76,15 @@ impl Mechanism {
         let is_told = |state: &State| !has_reason || !is_symptom(state);
         let new = describe_states(self.only_with_both.iter().filter(|it| is_told(it)));
         let worse = self.amplified.iter().find(|it| is_told(&it.state)).filter(|_| new.is_none());
+        // A symptom covers only the calls that fail a user's request. Others may fail with one cause.
+        let scope = if has_reason { "" } else { "users see failures as " };
+        // Other recoveries, such as new pods, follow from an autoscaler's decision.
+        let scales = |it: &&MissingRecovery| {
+            matches!(it.state.kind, StateKind::Autoscaled | StateKind::NodeAdded)
+        };
         let clauses = [
-            new.map(|states| format!("only with both: {states}")),
-            self.missing.first().map(|it| it.describe(names)),
+            new.map(|states| format!("only with both: {scope}{states}")),
+            self.missing.iter().find(scales).or(self.missing.first()).map(|it| it.describe(names)),
             worse.map(Amplified::describe),
         ];
         match Vec::from_iter(clauses.into_iter().flatten()) {
@@ -112,7 +118,7 @@ impl Amplified {
 }
 
 /// Describes the first state of each of the first kinds. Returns `None` if there is no state.
-pub(super) fn describe_states<'s>(states: impl Iterator<Item = &'s State>) -> Option<String> {
+pub(crate) fn describe_states<'s>(states: impl Iterator<Item = &'s State>) -> Option<String> {
     let kinds = lists::group_by(states, |one, other| one.kind == other.kind);
     let describe = |same: &Vec<&State>| {
         let what = same[0].kind.describe(&same[0].subject);
@@ -145,7 +151,7 @@ fn compare(runs: [&[State]; 4], window: &Range<f64>) -> Mechanism {
     harms.sort_by_key(|it| is_symptom(it));
     for state in harms {
         let [neither, first, second, both] = runs.map(|run| Amount::of(state, run, window));
-        if !both.is_notable() {
+        if !both.is_notable() || runs[1..3].iter().any(|it| has_same_kills(state, runs[3], it)) {
             continue;
         }
         if (neither + first + second).is_absent() {
@@ -228,7 +234,7 @@ mod tests {
 
     #[test]
     fn symptom_is_named_if_nothing_else_differs() {
-        let expected = format!("only with both: {}", web(RequestsTimedOut));
+        let expected = format!("only with both: users see failures as {}", web(RequestsTimedOut));
         assert_eq!(told([&[], &[], &[], &[(RequestsTimedOut, 50, 150)]]), [expected]);
     }
 

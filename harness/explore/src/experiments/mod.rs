@@ -2,7 +2,8 @@
 //! rests on a run with the same seed, and never on closeness in time.
 //!
 //! * `failure`: the violation and the outages to explain, with their tested steps
-//! * `tree`: places each state under the step without which it vanishes or shrinks
+//! * `findings`: confirms, adds and refutes the edges of the cause graph
+//! * `retests`: repeats with a directed race the changes that also alter the rare event
 //! * `pairs`: how two causes interact
 //! * `end`: what ends an outage, and whether it outlasts its trigger
 //! * `loops`: states that sustain each other
@@ -11,27 +12,29 @@
 
 mod end;
 mod failure;
+mod findings;
 mod loops;
 mod pairs;
+mod retests;
 mod table;
 #[cfg(test)]
 mod tests;
-mod tree;
 mod variant;
 
 use std::sync::Arc;
 
-use super::but_for::ButFor;
-use super::cause_search::run_without;
-use super::explanation::Explanation;
 use crate::attribution::Attribution;
+use crate::counterfactual::Explanation;
+use crate::counterfactual::but_for::ButFor;
+use crate::counterfactual::cause_search::run_without;
 use crate::runs::{RunSummary, Runs};
 use crate::story::{self, Line, LineKind};
-use crate::wording::{Basis, sentence};
+use crate::wording::{Basis, Sentence, sentence};
+use findings::Findings;
 use harness_scenario::internal::Calls;
 use harness_scenario::outcome::State;
 use harness_scenario::{Scenario, Step};
-use tree::Tree;
+pub(crate) use retests::Retests;
 
 /// The run to explain, and the means to repeat it with changes.
 struct Experiments<'a> {
@@ -41,6 +44,9 @@ struct Experiments<'a> {
     calls: Calls,
     base: &'a RunSummary,
     found: &'a Explanation,
+    retests: &'a Retests,
+    /// The steps whose removal changes nothing.
+    refuted: Vec<usize>,
 }
 
 impl Experiments<'_> {
@@ -69,52 +75,60 @@ impl Experiments<'_> {
     }
 }
 
-/// Runs the experiments, and adds their results to the story of `found`.
-pub(super) fn attribute(
+/// Runs the experiments, and returns the story with their results.
+pub(crate) fn attribute(
     runs: &Runs,
     base: &RunSummary,
-    found: &mut Explanation,
-) -> Result<(), String> {
-    let Some(last) = found.story.len().checked_sub(1) else { return Ok(()) };
+    found: &Explanation,
+    retests: &Retests,
+) -> Result<Vec<Sentence>, String> {
     let scenario = runs.scenario().with_settings(&base.key.settings)?;
     let calls = Calls::of(&scenario, &base.key.settings);
-    let attribution = attribution(&Experiments { runs, scenario, calls, base, found })?;
+    let refuted = found.refuted_steps(&scenario, base);
+    let attribution =
+        attribution(&Experiments { runs, scenario, calls, base, found, retests, refuted })?;
+    let mut story = story::sentences(runs.scenario(), base, Some(found), &attribution.lines);
+    let Some(last) = story.len().checked_sub(1) else { return Ok(story) };
     // The story already has the steps, including those that end an outage.
     let is_new = |line: &&Line| {
         let is_expiry = line.kind == LineKind::End && !line.causes.is_empty();
         line.basis == Basis::Tested && (line.kind == LineKind::Note || is_expiry)
     };
     let new = attribution.lines.iter().filter(is_new);
-    found.story.splice(last..last, new.map(|line| sentence(line.basis, line.text.clone())));
-    found.story[0].attribution = Some(Box::new(attribution));
-    Ok(())
+    story.splice(last..last, new.map(|line| sentence(line.basis, line.text.clone())));
+    for row in attribution.changes.iter().filter(|it| it.directed) {
+        story.push(sentence(Basis::Tested, format!("running {} {}", row.text, row.result())));
+    }
+    story[0].attribution = Some(Box::new(attribution));
+    Ok(story)
 }
 
 fn attribution(on: &Experiments) -> Result<Attribution, String> {
-    let mut tree = Tree::new(story::lines(&on.scenario, on.base));
+    let mut findings = Findings::new(on)?;
     let (failures, mut interactions) = (failure::all(on)?, Vec::new());
     for failure in &failures {
-        tree.add_steps(on, failure);
+        findings.add_steps(on, failure);
     }
     for failure in &failures {
-        pairs::add(on, failure, &mut tree, &mut interactions)?;
+        pairs::add(on, failure, &mut findings, &mut interactions)?;
         let tail = end::tail(on, failure);
         let window = tail.as_ref().map_or(&failure.window, |tail| &tail.window);
         let feedback = loops::find(on, failure, window)?;
         let mut needed = feedback.as_ref().map(|it| it.states.clone()).unwrap_or_default();
         if let Some(tail) = &tail {
-            needed.extend(tail.add(on, failure, feedback.as_ref(), &mut tree));
+            needed.extend(tail.add(on, failure, feedback.as_ref(), &mut findings));
         }
-        tree.add_states(on, failure, &needed);
+        findings.add_states(on, failure, &needed);
         if let Some(feedback) = &feedback {
-            tree.add_loop(on, failure, &feedback.edges);
-            tree.add_note(feedback.describe(on));
+            findings.add_loop(on, failure, &feedback.edges);
+            findings.add_note(feedback.describe(on));
         }
-        end::add(on, failure, tail.as_ref(), &mut tree)?;
+        end::add(on, failure, tail.as_ref(), &mut findings)?;
     }
-    let is_tested = |step| on.planned(step).is_some_and(|it| on.found.removal_of(it).is_some());
+    findings.add_retests(on);
     Ok(Attribution {
-        lines: tree.into_lines(is_tested),
+        lines: findings.into_lines(on),
+        undecided: on.retests.undecided.clone(),
         interactions,
         failed: table::failed(on.base),
         changes: table::rows(on, &failures)?,

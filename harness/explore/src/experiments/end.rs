@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::failure::{Failure, TestedStep};
+use super::findings::Findings;
 use super::loops::Feedback;
-use super::tree::Tree;
 use super::{Experiments, variant};
-use crate::counterfactual::amount::Amount;
-use crate::counterfactual::mechanism::describe_states;
+use crate::causes::amount::{Amount, has_same_kills};
+use crate::causes::mechanism::describe_states;
 use crate::counterfactual::outages::is_prolonged;
 use crate::runs::RunSummary;
 use crate::wording::Basis;
 use harness_scenario::internal::lists;
 use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::{Reference, StateClass, StateKind};
+use harness_scenario::outcome::{Reference, State, StateClass, StateKind};
 use harness_scenario::{Action, ChangeAction, describe_duration};
 
 /// An outage outlasts its trigger if it continues for this many seconds. Less is ordinary recovery.
@@ -90,19 +90,26 @@ pub(super) fn tail<'a>(on: &Experiments, failure: &'a Failure<'a>) -> Option<Tai
 }
 
 impl Tail<'_> {
+    /// Whether a state is only the wait for a restart, after kills that one of the causes does not add to.
+    fn is_earlier_kill(on: &Experiments, failure: &Failure, state: &State) -> bool {
+        let mut others = failure.steps.iter().filter_map(|it| it.without.states.as_deref());
+        others.any(|other| has_same_kills(state, on.states(), other))
+    }
+
     /// Adds the note about the tail. Returns the states that it names.
     pub fn add(
         &self,
         on: &Experiments,
         failure: &Failure,
         feedback: Option<&Feedback>,
-        tree: &mut Tree,
+        findings: &mut Findings,
     ) -> Vec<usize> {
         let (states, length) = (on.states(), self.window.end - self.window.start);
         let persists = |n: &usize| {
             let state = &states[*n];
             state.kind.class() == StateClass::Harm
                 && failure.depends_on(on, state)
+                && !Self::is_earlier_kill(on, failure, state)
                 && state.overlaps(self.window.start, self.window.end)
                 && 2.0 * Amount::of(state, states, &self.window).seconds >= length
                 && failure.steps.iter().any(|step| step.owns(on, state, &self.window))
@@ -119,6 +126,7 @@ impl Tail<'_> {
         let bound =
             if failure.outage.is_some_and(|it| it.has_ended) { "about " } else { "at least " };
         let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
+        let undoing = if rolled_back(on, self.trigger).is_some() { "the rollback of " } else { "" };
         let resumed = failure.outage.and_then(|it| it.resumed);
         let has_break = resumed.is_some_and(|at| at as f64 > self.window.start);
         let pause = if has_break { ", with a break" } else { "" };
@@ -126,8 +134,8 @@ impl Tail<'_> {
             true => "",
             false => " (requests fail in that time without that step too)",
         };
-        tree.add_note(format!(
-            "in this run, {name} outlasts {trigger} by {bound}{length}{pause}{why}{but}"
+        findings.add_note(format!(
+            "in this run, {name} outlasts {undoing}{trigger} by {bound}{length}{pause}{why}{but}"
         ));
         let kinds = lists::group_by(persisting, |a, b| states[*a].kind == states[*b].kind);
         kinds.iter().take(2).map(|same| same[0]).collect()
@@ -155,14 +163,14 @@ pub(super) fn add(
     on: &Experiments,
     failure: &Failure,
     tail: Option<&Tail>,
-    tree: &mut Tree,
+    findings: &mut Findings,
 ) -> Result<(), String> {
     let expires = |step: &TestedStep| expiry(on, step).filter(|at| *at > step.at);
     if let Some(Tail { trigger, window }) = tail
         && expires(trigger).is_some_and(|at| at < window.start + 1.0)
     {
         let text = format!("{} is over, but {} is not", trigger.name, failure.name);
-        tree.add_end(window.start, Some(trigger.index), text, Basis::Observed);
+        findings.add_end(window.start, Some(trigger.index), text, Basis::Observed);
     }
     if !failure.outage.is_some_and(|it| it.has_ended) {
         return Ok(());
@@ -174,6 +182,9 @@ pub(super) fn add(
         if let Some((removal, (line, at))) = removal.zip(on.step_line(n))
             && (failure.window.start..failure.latest(on)).contains(&at)
             && !removal.rare_event_differs
+            && !on.refuted.contains(&n)
+            // A step that escalates the outage gets no credit for provoking its later repair.
+            && (end - at < TAIL_MIN || removal.severity >= on.base.severity)
             && let Some(until) = prolonged(on, failure, &*on.run_with(&[removal])?)
         {
             let effect = match end - at < TAIL_MIN {
@@ -181,7 +192,7 @@ pub(super) fn add(
                 false => format!("lets {name} end at {}", on.time(end)),
             };
             let text = format!("{}, which {effect} (without it, {until})", line.text);
-            tree.add_end(at, Some(n), text, Basis::Tested);
+            findings.add_end(at, Some(n), text, Basis::Tested);
             is_explained = true;
         }
     }
@@ -191,15 +202,15 @@ pub(super) fn add(
             && let Some(until) = prolonged(on, failure, &run)
         {
             let text = format!("{} is over, which ends {name} (if extended, {until})", step.name);
-            tree.add_end(at, Some(step.index), text, Basis::Tested);
+            findings.add_end(at, Some(step.index), text, Basis::Tested);
             is_explained = true;
         }
     }
     // If it lasts into a gap between acts, the time of its end is unknown.
     let is_seen = on.base.acts.iter().any(|act| (act.start..act.end).contains(&end));
     // A recorded recovery has an exact time, whereas `end` is a bucket boundary.
-    if is_seen && !is_explained && !tree.has_end_near(end) {
-        tree.add_end(end, None, format!("{name} ends"), Basis::Observed);
+    if is_seen && !is_explained && !findings.has_end_near(end) {
+        findings.add_end(end, None, format!("{name} ends"), Basis::Observed);
     }
     Ok(())
 }

@@ -6,9 +6,10 @@ use toml::{Table, Value};
 
 use super::Experiments;
 use crate::counterfactual::but_for::{ButFor, rare_event_differs};
+use crate::counterfactual::own_factor::uses;
 use crate::runs::{Extent, RunQuery, RunSummary};
-use harness_scenario::Scenario;
 use harness_scenario::outcome::{State, StateKind};
+use harness_scenario::{Scenario, Settings};
 
 /// A run, or `None` if the scenario does not allow the experiment.
 type Outcome = Result<Option<Arc<RunSummary>>, String>;
@@ -84,18 +85,38 @@ pub(super) fn extend(on: &Experiments, step: usize, seconds: f64) -> Outcome {
 }
 
 fn run(on: &Experiments, what: &str, edit: impl FnOnce(&mut Table) -> Option<()>) -> Outcome {
-    let Scenario { name, found_by, source, .. } = &on.scenario;
+    let Scenario { found_by, source, .. } = &on.scenario;
     let mut file: Table = source.parse().map_err(|error| format!("{found_by}: {error}"))?;
-    let edited = edit(&mut file).and_then(|()| toml::to_string(&file).ok());
-    let edited = edited.and_then(|text| Scenario::parse(name, found_by, &text).ok());
-    let settings = &on.base.key.settings;
-    let Some(scenario) = edited.filter(|it| it.with_settings(settings).is_ok()) else {
+    let Some((scenario, settings)) = edit(&mut file).and_then(|()| parse_edited(on, file)) else {
         on.runs.record_impossible(what);
         return Ok(None);
     };
-    let query = RunQuery::new(settings.clone(), on.base.seed, Extent::FullRun);
+    let query = RunQuery::new(settings, on.base.seed, Extent::FullRun);
     let run = on.runs.execute_variant(what, scenario, query)?;
     Ok(Some(run).filter(|run| !rare_event_differs(&on.scenario, on.base, run)))
+}
+
+/// Reads an edited file. A factor whose only use the edit has overwritten would make it invalid.
+fn parse_edited(on: &Experiments, mut file: Table) -> Option<(Scenario, Settings)> {
+    let before = Value::Table(on.scenario.source.parse().ok()?);
+    let after = Value::Table(file.clone());
+    let is_unused =
+        |name: &str| [&before, &after].map(|it| uses(it, &format!("{{{name}}}"))) == [true, false];
+    let has_unused = on.scenario.parameters.iter().any(|it| is_unused(it));
+    if has_unused {
+        file.remove("constraint");
+        for key in ["factor", "number"] {
+            if let Some(all) = file.get_mut(key).and_then(Value::as_array_mut) {
+                all.retain(|it| !it.get("name").and_then(Value::as_str).is_some_and(is_unused));
+            }
+        }
+    }
+    let text = toml::to_string(&file).ok()?;
+    let scenario = Scenario::parse(&on.scenario.name, &on.scenario.found_by, &text).ok()?;
+    let mut settings = serde_json::to_value(&on.base.key.settings).ok()?;
+    settings.as_object_mut()?.retain(|name, _| !is_unused(name));
+    let settings = serde_json::from_value(settings).ok()?;
+    scenario.with_settings(&settings).is_ok().then_some((scenario, settings))
 }
 
 /// Sets keys of a service, or else of the control plane, including in steps that configure it.

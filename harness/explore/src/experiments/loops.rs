@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::failure::{Failure, shrinks_in};
 use super::{Experiments, variant};
-use crate::counterfactual::amount::Amount;
+use crate::causes::amount::Amount;
 use harness_scenario::internal::lists;
 
 /// The number of states that are suppressed for one outage. Each costs a run.

@@ -4,13 +4,13 @@ use crate::runs::RunSummary;
 use harness_scenario::outcome::{Link, TimelineEntry};
 
 /// Returns an entry as a link.
-pub(super) fn link_of(run: &RunSummary, n: usize) -> Link {
+pub(crate) fn link_of(run: &RunSummary, n: usize) -> Link {
     let TimelineEntry { at, kind, step, .. } = &run.timeline[n];
     Link { at: *at, kind: kind.clone(), entry: Some(n), step: *step, ..Link::default() }
 }
 
 /// Returns the entries that announce the step `n`. A rule has one for each action.
-pub(super) fn announcements(run: &RunSummary, n: usize) -> impl Iterator<Item = usize> {
+pub(crate) fn announcements(run: &RunSummary, n: usize) -> impl Iterator<Item = usize> {
     let is_own = move |entry: &usize| {
         let entry = &run.timeline[*entry];
         entry.step == Some(n) && entry.kind.strip_prefix("step.") == Some(&run.steps[n].action)
@@ -19,12 +19,12 @@ pub(super) fn announcements(run: &RunSummary, n: usize) -> impl Iterator<Item = 
 }
 
 /// Returns the first of them.
-pub(super) fn announcement(run: &RunSummary, n: usize) -> Option<usize> {
+pub(crate) fn announcement(run: &RunSummary, n: usize) -> Option<usize> {
     announcements(run, n).next()
 }
 
 /// Returns the entries of the steps with an effect that were decided before a time.
-pub(super) fn steps_before(run: &RunSummary, decided: f64) -> Vec<usize> {
+pub(crate) fn steps_before(run: &RunSummary, decided: f64) -> Vec<usize> {
     if run.steps.is_empty() {
         // The outcomes of the first releases have their steps only on the timeline.
         let entries = run.timeline.iter().enumerate();

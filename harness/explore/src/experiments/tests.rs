@@ -210,3 +210,30 @@ fn service_that_no_failing_journey_calls_does_not_sustain_the_outage() {
     assert!(pair.contains(&format!("only with both: {overload}")), "{pair}");
     assert!(tail.ends_with(&format!("while {overload}")), "{tail}");
 }
+
+/// The fixed client never loses the race, and two other changes avoid it unless it is directed.
+fn racing(request: &Request) -> Result<Outcome, String> {
+    let is = |factor, level| request.settings.level(factor) == level;
+    let is_shifted = is("empty-service", "off") || is("etcd-resize", "off") || is("step.4", "off");
+    let mut outcome = fixtures::counterfactual::stand_in(request)?;
+    if is("etcd-client", "grpc-1.0.5") || (is_shifted && !is("race", "directed")) {
+        outcome.pools.clear();
+        outcome.severity = harness_scenario::outcome::Severity::Ok;
+    }
+    Ok(outcome)
+}
+
+#[test]
+#[ignore = "slow"]
+fn directed_race_separates_a_fix_from_chance() {
+    let found = explained_by(fixtures::monzo(), racing, |_| {});
+    let all = found.attribution().expect("an attribution");
+    let directed = all.changes.iter().filter(|it| it.directed);
+    assert_eq!(
+        Vec::from_iter(directed.map(|it| format!("{} {}", it.set[0], it.effect))),
+        ["etcd-client=grpc-1.0.5 prevents it", "empty-service=off prevents a total outage"]
+    );
+    assert_eq!(all.undecided, ["step.4=off"]);
+    let resize = found.changes().find(|it| it.factor == "etcd-resize").expect("a change");
+    assert!(!found.is_cause(resize));
+}

@@ -1,0 +1,181 @@
+//! Steps and states, joined by edges that a run recorded or an experiment confirmed or refuted.
+//!
+//! The graph words nothing: a node only holds the run's record. Views get their nodes from
+//! [`Graph::timeline`] and their edges from [`Graph::causes`], and neither returns a refuted one.
+
+use harness_scenario::outcome::Link;
+use harness_scenario::outcome::buckets::WIDTH;
+
+use crate::line::LineKind;
+
+/// What is known about a node's or an edge's part in the failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    Recorded,
+    Confirmed,
+    Refuted,
+}
+
+#[derive(Clone)]
+pub(crate) struct Node {
+    pub kind: LineKind,
+    pub link: Link,
+    pub evidence: Evidence,
+    pub in_loop: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Edge {
+    from: usize,
+    to: usize,
+    evidence: Evidence,
+}
+
+/// A node's place on the timeline. The fields are in sort order.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(crate) struct Place {
+    pub at: f64,
+    /// The length of the longest chain of causes at the same time.
+    rank: usize,
+    pub node: usize,
+}
+
+#[derive(Default)]
+pub(crate) struct Graph {
+    pub nodes: Vec<Node>,
+    edges: Vec<Edge>,
+}
+
+impl Graph {
+    pub fn add(&mut self, kind: LineKind, link: Link) -> usize {
+        self.nodes.push(Node { kind, link, evidence: Evidence::Recorded, in_loop: false });
+        self.nodes.len() - 1
+    }
+
+    /// Adds an edge, or replaces its evidence.
+    pub fn connect(&mut self, from: usize, to: usize, evidence: Evidence) {
+        self.disconnect(from, to);
+        self.edges.extend((from != to).then_some(Edge { from, to, evidence }));
+    }
+
+    pub fn disconnect(&mut self, from: usize, to: usize) {
+        self.edges.retain(|it| it.from != from || it.to != to);
+    }
+
+    /// Refutes a node and all its edges.
+    pub fn refute(&mut self, node: usize) {
+        self.nodes[node].evidence = Evidence::Refuted;
+        for edge in self.edges.iter_mut().filter(|it| it.from == node || it.to == node) {
+            edge.evidence = Evidence::Refuted;
+        }
+    }
+
+    /// Returns the nodes of a kind that are not refuted.
+    pub fn of_kind(&self, kind: LineKind) -> impl Iterator<Item = usize> {
+        self.standing().filter(move |n| self.nodes[*n].kind == kind)
+    }
+
+    pub fn step(&self, step: usize) -> Option<usize> {
+        self.of_kind(LineKind::Step).find(|n| self.nodes[*n].link.step == Some(step))
+    }
+
+    pub fn state(&self, state: usize) -> Option<usize> {
+        self.of_kind(LineKind::State).find(|n| self.nodes[*n].link.state == Some(state))
+    }
+
+    pub fn causes(&self, node: usize) -> impl Iterator<Item = usize> {
+        let own = self.edges.iter().filter(move |it| it.to == node);
+        own.filter(|it| it.evidence != Evidence::Refuted).map(|it| it.from)
+    }
+
+    /// Whether the nodes are the same, or a path leads from one to the other.
+    pub fn leads(&self, from: usize, to: usize) -> bool {
+        let mut seen = vec![false; self.nodes.len()];
+        let mut open = vec![to];
+        while let Some(node) = open.pop() {
+            if !std::mem::replace(&mut seen[node], true) {
+                open.extend(self.causes(node));
+            }
+        }
+        seen[from]
+    }
+
+    /// Returns the nodes in order of time, and a cause before its simultaneous effect.
+    ///
+    /// A request that starts at 9 s can fail because of a fault at 10 s, so a state up to one bucket
+    /// before its cause gets the cause's time. An older state keeps its time: the cause prolongs it.
+    pub fn timeline(&self) -> Vec<Place> {
+        let all = self.nodes.iter().enumerate();
+        let mut places =
+            Vec::from_iter(all.map(|(node, it)| Place { at: it.link.at, rank: 0, node }));
+        let edges = self.acyclic_edges();
+        for _ in &self.nodes {
+            for edge in &edges {
+                let cause = places[edge.from];
+                let effect = &self.nodes[edge.to];
+                let slack = if effect.kind == LineKind::State { WIDTH as f64 } else { 1.0 };
+                let after = Place { rank: cause.rank + 1, node: edge.to, ..cause };
+                if after > places[edge.to] && cause.at - effect.link.at <= slack {
+                    places[edge.to] = after;
+                }
+            }
+        }
+        let mut places = Vec::from_iter(self.standing().map(|n| places[n]));
+        places.sort_by(|one, other| one.at.total_cmp(&other.at).then(one.rank.cmp(&other.rank)));
+        places
+    }
+
+    fn standing(&self) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len()).filter(|n| self.nodes[*n].evidence != Evidence::Refuted)
+    }
+
+    /// Opens each loop at the edge that goes furthest back in time.
+    fn acyclic_edges(&self) -> Vec<Edge> {
+        let delay = |it: &Edge| self.nodes[it.to].link.at - self.nodes[it.from].link.at;
+        let mut edges = self.edges.clone();
+        edges.sort_by(|one, other| delay(other).total_cmp(&delay(one)));
+        let mut acyclic = Graph { nodes: self.nodes.clone(), edges: Vec::new() };
+        for edge in edges {
+            if edge.evidence != Evidence::Refuted && !acyclic.leads(edge.to, edge.from) {
+                acyclic.edges.push(edge);
+            }
+        }
+        acyclic.edges
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn graph(times: &[f64], edges: &[[usize; 2]]) -> Graph {
+        let mut graph = Graph::default();
+        for &at in times {
+            graph.add(LineKind::State, Link { at, ..Link::default() });
+        }
+        for &[from, to] in edges {
+            graph.connect(from, to, Evidence::Recorded);
+        }
+        graph
+    }
+
+    fn order(graph: &Graph) -> Vec<usize> {
+        graph.timeline().iter().map(|it| it.node).collect()
+    }
+
+    #[test]
+    fn effect_follows_its_cause_unless_it_is_much_older() {
+        assert_eq!(order(&graph(&[5.0, 5.0, 5.0], &[[1, 0], [2, 1]])), [2, 1, 0]);
+        assert_eq!(order(&graph(&[9.0, 10.0], &[[1, 0]])), [1, 0]);
+        assert_eq!(order(&graph(&[9.0, 300.0], &[[1, 0]])), [0, 1]);
+        assert_eq!(order(&graph(&[2.0, 1.0], &[[0, 1], [1, 0]])), [1, 0], "a loop");
+    }
+
+    #[test]
+    fn refuted_node_is_neither_shown_nor_linked() {
+        let mut graph = graph(&[1.0, 2.0, 3.0], &[[0, 1], [1, 2]]);
+        graph.refute(1);
+        assert_eq!(order(&graph), [0, 2]);
+        assert!(!graph.leads(0, 2) && graph.causes(2).next().is_none());
+    }
+}

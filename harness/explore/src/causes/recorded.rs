@@ -1,0 +1,272 @@
+//! Builds the graph from what a run recorded: the linked steps and states, their ends, what
+//! responders saw, and the steps that nothing links to the failure.
+
+use std::collections::BTreeSet;
+
+use harness_scenario::internal::Calls;
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::outcome::event_kind::MESH_RESTARTED;
+use harness_scenario::outcome::{
+    Account, Chain, EventKind, Link, OutagePeriod, Reference, State, StateClass, StateKind,
+    StepOutcome, StepResult, TimelineEntry,
+};
+use harness_scenario::{Scenario, Symptom};
+
+use super::chain;
+use super::graph::{Evidence, Graph};
+use crate::line::LineKind;
+use crate::runs::RunSummary;
+
+/// The number of unlinked states that are listed for one outage.
+const OTHERS_MAX: usize = 3;
+/// An unlinked state is listed if it recurs or lasts this many seconds.
+const NOTABLE: f64 = 5.0;
+
+/// One outage of a run, or its degradation.
+#[derive(Clone, Copy)]
+pub(crate) struct Recorded<'a> {
+    pub scenario: &'a Scenario,
+    pub calls: &'a Calls,
+    pub run: &'a RunSummary,
+    pub outage: &'a OutagePeriod,
+}
+
+/// Returns the two largest outages in order of time, or else the degradation.
+pub(crate) fn outages<'a>(
+    scenario: &'a Scenario,
+    calls: &'a Calls,
+    run: &'a RunSummary,
+) -> Vec<Recorded<'a>> {
+    let largest = run.outages.iter().take(2).chain(&run.degradation);
+    let mut all = Vec::from_iter(largest.map(|outage| Recorded { scenario, calls, run, outage }));
+    all.sort_by_key(|it| it.outage.start);
+    all
+}
+
+/// Returns the graph of a run. It has only steps if nothing failed or a check did.
+pub(crate) fn graph(scenario: &Scenario, run: &RunSummary) -> Graph {
+    let calls = Calls::of(scenario, &run.key.settings);
+    let parts = outages(scenario, &calls, run);
+    let mut graph = Graph::default();
+    if parts.is_empty() || !run.violations.is_empty() {
+        for entry in chain::steps_before(run, f64::MAX) {
+            graph.add(LineKind::InForce, chain::link_of(run, entry));
+        }
+        return graph;
+    }
+    let states = run.states.as_deref().unwrap_or_default();
+    for chain in parts.iter().flat_map(Recorded::chains) {
+        add_chain(&mut graph, chain);
+    }
+    if let [only] = &parts[..] {
+        for state in only.other_states().iter().filter_map(|it| it.state) {
+            add_state(&mut graph, states, state);
+        }
+    }
+    for step in run.steps.iter().filter(|it| it.taken) {
+        add_symptom(&mut graph, states, step);
+    }
+    add_hidden_changes(&mut graph, states);
+    for link in parts.iter().flat_map(Recorded::recorded_ends) {
+        if graph.nodes.iter().all(|it| !it.link.is_like(link)) {
+            graph.add(LineKind::End, link.clone());
+        }
+    }
+    for link in untested(&parts) {
+        graph.add(LineKind::InForce, link);
+    }
+    for (n, entry) in run.timeline.iter().enumerate() {
+        let is_during =
+            |it: &Recorded| (it.outage.start..it.outage.end).contains(&(entry.at as i64));
+        if is_observation(run, entry) && parts.iter().any(is_during) {
+            graph.add(LineKind::Note, chain::link_of(run, n));
+        }
+    }
+    graph
+}
+
+/// Whether an entry is what a responder saw: a report, a probe's result or a finished restart.
+fn is_observation(run: &RunSummary, entry: &TimelineEntry) -> bool {
+    let step = entry.step.and_then(|n| run.steps.get(n));
+    entry.kind == MESH_RESTARTED || step.is_some_and(|it| it.result == StepResult::Observed)
+}
+
+fn add_chain(graph: &mut Graph, chain: &Chain) {
+    let mut nodes = Vec::new();
+    for (n, link) in chain.links.iter().enumerate() {
+        let kind = if link.is_action() { LineKind::Step } else { LineKind::State };
+        let known = graph.of_kind(kind).find(|node| covers(graph, *node, chain, n));
+        nodes.push(known.unwrap_or_else(|| graph.add(kind, link.clone())));
+    }
+    for (from, to) in &chain.arrows {
+        if let Some((from, to)) = nodes.get(*from).zip(nodes.get(*to)) {
+            graph.connect(*from, *to, Evidence::Recorded);
+        }
+    }
+}
+
+/// Whether a node stands for link `n`. A state gets another node only for a later, new cause.
+fn covers(graph: &Graph, node: usize, chain: &Chain, n: usize) -> bool {
+    let known = &graph.nodes[node].link;
+    let link = &chain.links[n];
+    let arrows = chain.arrows.iter().filter(|(_, to)| *to == n);
+    let mut causes = arrows.filter_map(|(from, _)| chain.links.get(*from));
+    known.is_like(link)
+        && (link.is_action()
+            || (known.at - link.at).abs() < 1.0
+            || causes.all(|cause| graph.causes(node).any(|it| graph.nodes[it].link.is_like(cause))))
+}
+
+/// Adds a state, with edges from the earlier nodes that it refers to.
+fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
+    if let Some(known) = graph.state(state) {
+        return known;
+    }
+    let node = graph.add(LineKind::State, state_link(states, state));
+    for reference in references(states, state) {
+        let cause = match reference {
+            Reference::Step(n) => graph.step(n),
+            Reference::State(n) => graph.state(n),
+        };
+        if let Some(cause) = cause.filter(|it| graph.nodes[*it].link.at <= states[state].start) {
+            graph.connect(cause, node, Evidence::Recorded);
+        }
+    }
+    node
+}
+
+/// Adds the latest state that shows the symptom to which a step reacts, and that state's causes.
+fn add_symptom(graph: &mut Graph, states: &[State], step: &StepOutcome) {
+    let Some(symptom) = step.symptom.as_deref() else { return };
+    let seen = states.iter().rposition(|it| {
+        let shown = EventKind::find(it.kind.name()).and_then(|kind| kind.symptom);
+        shown.map(Symptom::name) == Some(symptom)
+            && it.overlaps(step.decided_at(), step.decided_at())
+    });
+    let is_new = |n: &usize| graph.nodes.iter().all(|it| it.link.kind != states[*n].kind.name());
+    let Some(seen) = seen.filter(is_new) else { return };
+    for cause in referenced_states(states, seen) {
+        if states[cause].kind.class() == StateClass::Harm {
+            add_state(graph, states, cause);
+        }
+    }
+    add_state(graph, states, seen);
+}
+
+/// Chains omit a step's direct changes, which usually restate it. This restores those that do not.
+fn add_hidden_changes(graph: &mut Graph, states: &[State]) {
+    for node in 0..graph.nodes.len() {
+        let Some(state) = graph.nodes[node].link.state else { continue };
+        for change in referenced_states(states, state) {
+            if states[change].kind == StateKind::StreamLimit {
+                let change = add_state(graph, states, change);
+                for step in Vec::from_iter(graph.causes(change)) {
+                    graph.disconnect(step, node);
+                }
+                graph.connect(change, node, Evidence::Recorded);
+            }
+        }
+    }
+}
+
+fn referenced_states(states: &[State], state: usize) -> impl Iterator<Item = usize> {
+    states.get(state).into_iter().flat_map(|it| &it.references).filter_map(|it| match it {
+        Reference::State(n) if *n < states.len() => Some(*n),
+        _ => None,
+    })
+}
+
+pub(crate) fn state_link(states: &[State], n: usize) -> Link {
+    let state = &states[n];
+    let kind = state.kind.name().to_owned();
+    Link { at: state.start, kind, text: state.describe(), state: Some(n), ..Link::default() }
+}
+
+/// Returns what a state refers to, also through the states that only restate a step.
+fn references(states: &[State], state: usize) -> BTreeSet<Reference> {
+    let mut all = BTreeSet::new();
+    let mut open = states[state].references.clone();
+    while let Some(reference) = open.pop() {
+        if all.insert(reference)
+            && let Reference::State(n) = reference
+            && let Some(change) = states.get(n).filter(|it| it.kind.class() == StateClass::Change)
+        {
+            open.extend(&change.references);
+        }
+    }
+    all
+}
+
+/// Returns the steps that were in force during an outage, and that no chain or end names.
+pub(crate) fn untested(parts: &[Recorded]) -> Vec<Link> {
+    let links = parts.iter().flat_map(|it| it.links().chain(it.recorded_ends()));
+    let named = BTreeSet::from_iter(links.filter_map(|it| it.step));
+    let entries = BTreeSet::from_iter(parts.iter().flat_map(Recorded::steps_in_force));
+    let links = entries.into_iter().map(|n| chain::link_of(parts[0].run, n));
+    links.filter(|it| it.step.is_none_or(|n| !named.contains(&n))).collect()
+}
+
+impl<'a> Recorded<'a> {
+    pub fn account(&self) -> Option<&'a Account> {
+        self.outage.account.as_ref()
+    }
+
+    /// Returns its chains, without those that an earlier release has only inferred.
+    pub fn chains(&self) -> impl Iterator<Item = &'a Chain> + use<'a> {
+        self.account().into_iter().flat_map(|it| &it.chains).filter(|it| !it.is_inferred)
+    }
+
+    pub fn links(&self) -> impl Iterator<Item = &'a Link> + use<'a> {
+        self.chains().flat_map(|it| &it.links)
+    }
+
+    pub fn recorded_ends(&self) -> &'a [Link] {
+        self.account().map_or(&[], |it| &it.end)
+    }
+
+    /// Returns the harmful states of its services that no chain has, one of each kind.
+    pub fn other_states(&self) -> Vec<Link> {
+        let (from, to) = (self.outage.start as f64, self.outage.end as f64);
+        let start = self.run.acts.first().map_or(f64::MIN, |it| it.start);
+        let states = self.run.states.as_deref().unwrap_or_default();
+        let triggers = Vec::from_iter(
+            states.iter().filter(|it| it.kind == StateKind::RuleTriggered && it.start < to),
+        );
+        let is_notable = |n: usize, it: &State| {
+            let same = states.iter().filter(|other| other.key() == it.key());
+            let mut journeys = self.outage.journeys.iter();
+            (it.start >= start || self.links().all(|it| it.step.is_none()))
+                && it.overlaps(from, to)
+                && (it.seconds_within(from, to) >= NOTABLE || same.map(|it| it.count).sum::<u64>() > 1)
+                && journeys.any(|journey| self.calls.can_reach(&[&it.subject], &journey.name))
+                // A rule's action is listed, so what triggered it is too.
+                || triggers.iter().any(|rule| *rule == it || rule.references.contains(&Reference::State(n)))
+        };
+        let mut kinds = BTreeSet::from_iter(self.links().map(|it| &*it.kind));
+        // These only restate why a pod is down.
+        kinds.extend([StateKind::NotReady, StateKind::Starting].map(StateKind::name));
+        let all = states.iter().enumerate().filter(|it| it.1.kind.class() == StateClass::Harm);
+        all.filter(|(n, it)| is_notable(*n, it) && kinds.insert(it.kind.name()))
+            .take(OTHERS_MAX)
+            .map(|(n, _)| state_link(states, n))
+            .collect()
+    }
+
+    /// Returns the timeline entries of the steps that were in force. If the chains do not lead most
+    /// failures back to a step, the faults that were already over count too.
+    fn steps_in_force(&self) -> Vec<usize> {
+        let patience = self.scenario.workload.patience.as_secs_f64();
+        let (from, to) = ((self.outage.start - WIDTH) as f64, self.outage.end as f64 + patience);
+        let linked = self.chains().filter(|it| it.links.iter().any(Link::is_action));
+        let is_explained = linked.map(|it| it.share).sum::<f64>() >= 0.5;
+        let states = self.run.states.as_ref().filter(|_| is_explained);
+        let mut entries = chain::steps_before(self.run, to);
+        entries.retain(|entry| {
+            states.zip(self.run.timeline[*entry].step).is_none_or(|(all, n)| {
+                all.iter()
+                    .any(|it| it.overlaps(from, to) && it.references.contains(&Reference::Step(n)))
+            })
+        });
+        entries
+    }
+}

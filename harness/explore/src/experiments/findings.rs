@@ -1,0 +1,236 @@
+//! Applies the results of experiments to the cause graph, and keeps their remarks beside it.
+//!
+//! A state belongs to a step if it vanishes or shrinks in the run without that step.
+
+use std::collections::BTreeMap;
+
+use super::Experiments;
+use super::failure::{Failure, TestedStep, shrinks_in};
+use crate::causes::amount::Amount;
+use crate::causes::graph::{Evidence, Graph};
+use crate::causes::{chain, recorded};
+use crate::runs::RunSummary;
+use crate::story::{Line, LineKind, timeline};
+use crate::wording::Basis;
+use harness_scenario::outcome::buckets::WIDTH;
+use harness_scenario::outcome::{Link, State, StateClass, StateKind};
+
+/// The number of unlinked states that are added for one failure.
+const ADDED_MAX: usize = 3;
+
+#[derive(Default)]
+pub(super) struct Findings {
+    graph: Graph,
+    /// What follows the text of a node.
+    remarks: BTreeMap<usize, String>,
+    notes: Vec<String>,
+}
+
+impl Findings {
+    /// Starts from the recorded graph, without the refuted steps and the states that belong to them.
+    pub fn new(on: &Experiments) -> Result<Self, String> {
+        let mut graph = recorded::graph(&on.scenario, on.base);
+        for node in 0..graph.nodes.len() {
+            let kind = graph.nodes[node].kind;
+            let Some(step) = graph.nodes[node].link.step else { continue };
+            let Some(removal) = on.planned(step).and_then(|it| on.found.removal_of(it)) else {
+                continue;
+            };
+            if on.refuted.contains(&step) {
+                for state in effects(on, &graph, node, &*on.run_with(&[removal])?) {
+                    graph.refute(state);
+                }
+                graph.refute(node);
+            } else if kind == LineKind::InForce {
+                // If the step matters, an experiment adds it as a cause or as an end.
+                graph.refute(node);
+            }
+        }
+        Ok(Findings { graph, ..Findings::default() })
+    }
+
+    /// Returns the states that have a node and overlap a failure.
+    fn states_during(&self, on: &Experiments, failure: &Failure) -> Vec<usize> {
+        let all =
+            self.graph.of_kind(LineKind::State).filter_map(|n| self.graph.nodes[n].link.state);
+        all.filter(|n| on.states()[*n].overlaps(failure.window.start, failure.window.end)).collect()
+    }
+
+    /// Returns a period of the same state that already has a node within `failure`, or else `state`.
+    fn known_period(&self, on: &Experiments, failure: &Failure, state: usize) -> usize {
+        let mut known = self.states_during(on, failure).into_iter();
+        known.find(|n| on.states()[*n].key() == on.states()[state].key()).unwrap_or(state)
+    }
+
+    /// Confirms the edge between two nodes, unless a longer path already joins them.
+    fn link(&mut self, from: usize, to: usize) {
+        let graph = &mut self.graph;
+        if graph.causes(to).any(|it| it == from)
+            || !(graph.leads(from, to) || graph.leads(to, from))
+        {
+            graph.connect(from, to, Evidence::Confirmed);
+        }
+    }
+
+    fn confirm_step(&mut self, on: &Experiments, step: usize) -> Option<usize> {
+        let link = chain::link_of(on.base, chain::announcement(on.base, step)?);
+        let node = self.graph.step(step).unwrap_or_else(|| self.graph.add(LineKind::Step, link));
+        self.graph.nodes[node].evidence = Evidence::Confirmed;
+        Some(node)
+    }
+
+    pub fn add_note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    /// Adds an end. A tested one replaces an earlier end of the same step.
+    pub fn add_end(&mut self, at: f64, step: Option<usize>, text: String, basis: Basis) {
+        let graph = &mut self.graph;
+        let known = graph
+            .of_kind(LineKind::End)
+            .find(|n| step.is_some() && graph.nodes[*n].link.step == step);
+        if known.is_some() && basis != Basis::Tested {
+            return;
+        }
+        let node = known.unwrap_or_else(|| graph.add(LineKind::End, Link::default()));
+        let evidence =
+            if basis == Basis::Tested { Evidence::Confirmed } else { Evidence::Recorded };
+        graph.nodes[node].link = Link { at, step, ..Link::default() };
+        graph.nodes[node].evidence = evidence;
+        if let Some(start) =
+            step.and_then(|it| graph.step(it)).filter(|n| graph.nodes[*n].link.at < at)
+        {
+            graph.connect(start, node, evidence);
+        }
+        self.remarks.insert(node, text);
+    }
+
+    /// Whether a state ends within one bucket of `at`.
+    pub fn has_end_near(&self, at: f64) -> bool {
+        let mut ends = self.graph.of_kind(LineKind::End).map(|n| &self.graph.nodes[n].link);
+        ends.any(|it| it.step.is_none() && (it.at - at).abs() <= WIDTH as f64)
+    }
+
+    /// Confirms the tested steps of a failure.
+    pub fn add_steps(&mut self, on: &Experiments, failure: &Failure) {
+        for (n, step) in failure.steps.iter().enumerate() {
+            let Some(node) = self.confirm_step(on, step.index) else { continue };
+            let remarks = match step.cause {
+                Some(cause) => {
+                    let redundant = (cause.conditions.len() > 1).then(|| "redundant cause".into());
+                    Vec::from_iter(redundant.into_iter().chain(cause.describe_exceptions()))
+                }
+                None => vec![format!("worsens {} in this run", failure.name)],
+            };
+            if !remarks.is_empty() {
+                *self.remarks.entry(node).or_default() += &format!(" ({})", remarks.join("; "));
+            }
+            for earlier in
+                self.nodes_of(failure.steps[..n].iter().filter(|it| it.provokes(on, step)))
+            {
+                self.link(earlier, node);
+            }
+        }
+    }
+
+    /// Returns the nodes of steps, the latest first.
+    fn nodes_of<'s>(
+        &self,
+        steps: impl DoubleEndedIterator<Item = &'s TestedStep<'s>>,
+    ) -> Vec<usize> {
+        steps.rev().filter_map(|it| self.graph.step(it.index)).collect()
+    }
+
+    /// Attributes the states of a failure to its steps. The states in `needed` always get a node.
+    pub fn add_states(&mut self, on: &Experiments, failure: &Failure, needed: &[usize]) {
+        let mut added = 0;
+        let states = on.states().iter().take_while(|it| it.start <= failure.window.end);
+        for (index, state) in states.enumerate() {
+            // A state that only comes later in the other run has not vanished.
+            let window = state.start - WIDTH as f64..failure.window.end;
+            // Sampled states and failed requests can be dated shortly before their step.
+            let earlier = failure.steps.iter().filter(|it| it.at <= state.start + WIDTH as f64);
+            let owners = self.nodes_of(earlier.filter(|it| it.owns(on, state, &window)));
+            let is_news =
+                added < ADDED_MAX && !owners.is_empty() && self.is_news(on, failure, state);
+            let is_needed =
+                needed.contains(&index) && self.known_period(on, failure, index) == index;
+            let node = match self.graph.state(index) {
+                Some(node) => node,
+                None if is_news || is_needed => {
+                    added += 1;
+                    self.graph.add(LineKind::State, recorded::state_link(on.states(), index))
+                }
+                None => continue,
+            };
+            for owner in owners {
+                self.link(owner, node);
+                if self.graph.leads(owner, node) {
+                    self.graph.nodes[node].evidence = Evidence::Confirmed;
+                }
+            }
+        }
+    }
+
+    fn is_news(&self, on: &Experiments, failure: &Failure, state: &State) -> bool {
+        state.kind.class() == StateClass::Harm
+            && Amount::of(state, std::slice::from_ref(state), &failure.window).is_notable()
+            // These only restate that pods are down.
+            && !matches!(state.kind, StateKind::NotReady | StateKind::Starting)
+            && failure.depends_on(on, state)
+            && self.states_during(on, failure).iter().all(|n| on.states()[*n].kind != state.kind)
+    }
+
+    /// Adds the edges of a feedback loop, given as indexes of states that have nodes.
+    pub fn add_loop(&mut self, on: &Experiments, failure: &Failure, edges: &[(usize, usize)]) {
+        for (from, to) in edges {
+            let node = |state| self.graph.state(self.known_period(on, failure, state));
+            if let Some((from, to)) = node(*from).zip(node(*to)) {
+                self.graph.nodes[to].in_loop = true;
+                self.graph.connect(from, to, Evidence::Confirmed);
+            }
+        }
+    }
+
+    /// Confirms the recorded steps whose removal helps with a directed race, and their states.
+    pub fn add_retests(&mut self, on: &Experiments) {
+        for retest in on.retests.helpful.iter().filter(|it| it.change.to == "off") {
+            for step in 0..on.base.steps.len() {
+                if on.planned(step).is_some_and(|it| it.is_switched_by(&retest.change.factor))
+                    && let Some(node) = self.graph.step(step)
+                {
+                    for node in
+                        effects(on, &self.graph, node, &retest.run).into_iter().chain([node])
+                    {
+                        self.graph.nodes[node].evidence = Evidence::Confirmed;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the timeline, followed by the notes.
+    pub fn into_lines(self, on: &Experiments) -> Vec<Line> {
+        let mut lines = timeline::of_graph(&on.scenario, on.base, &self.graph, |node, text| {
+            text.extend(self.remarks.get(&node).map(String::as_str));
+        });
+        let notes = self.notes.into_iter();
+        lines.extend(notes.map(|text| Line::new(LineKind::Note, None, 0, text, Basis::Tested)));
+        lines
+    }
+}
+
+/// Returns the states that follow from a step's node, and that vanish or shrink in the run without it.
+fn effects(on: &Experiments, graph: &Graph, step: usize, without: &RunSummary) -> Vec<usize> {
+    let mut nodes =
+        Vec::from_iter(graph.of_kind(LineKind::State).filter(|n| graph.leads(step, *n)));
+    nodes.retain(|n| {
+        let state = graph.nodes[*n].link.state.and_then(|it| on.states().get(it));
+        state.is_some_and(|it| {
+            shrinks_in(on, without, it, &(it.start - WIDTH as f64..on.base.ended()))
+        })
+    });
+    nodes
+}
