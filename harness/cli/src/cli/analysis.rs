@@ -12,13 +12,14 @@ use serde::Serialize;
 use super::args::AnalysisArgs;
 use super::engine::Engine;
 use super::error::CliError;
+use super::run_cost::RunCost;
 use super::{guard, output, release_hint, request};
 use harness_explore::formats;
 use harness_explore::runs::{
     Extent, Focus, InconclusiveRun, ProgressReporter, RunCache, RunQuery, RunStats, RunSummary,
-    Runs,
+    Runs, conditioned_seeds,
 };
-use harness_scenario::{Format, Scenario, Settings, escape};
+use harness_scenario::{Format, Request, Scenario, Settings, escape};
 
 /// The default cache.
 pub const FOLDER: &str = ".anatomy";
@@ -61,7 +62,7 @@ pub fn run<T: Serialize, E: Into<CliError>>(
 ) -> Result<u8, CliError> {
     check_replaceable("--cache", format, &folder(args).join(file))?;
     args.json.check(format)?;
-    let progress = Bar::default();
+    let progress = Bar::of(scenario, args.workers.jobs());
     let runs = runs(scenario, args, engine, &progress)?;
     let clock = Clock::start();
     let result = analyse(&runs, &progress).map_err(Into::into)?;
@@ -154,11 +155,42 @@ pub fn rate(requested: &str, new_runs: u64, seconds: f64) -> String {
     format!("{requested}, {runs} in {took}: {rate:.1} runs per minute\n")
 }
 
+/// States the expected cost of `bound` (`about` or `at least`) so many runs.
+pub fn announce(scenario: &Arc<Scenario>, bound: &str, runs: usize, jobs: usize) {
+    let cost = RunCost::of(&Request::new(scenario.clone(), scenario.defaults(), scenario.seed));
+    let time = terminal::duration((cost.seconds * runs.div_ceil(jobs.max(1)) as f64).max(1.0));
+    let time = cost.is_known.then(|| {
+        format!(", {time} with {} (release build, default settings)", counted(jobs, "job"))
+    });
+    output::print_message(&format!(
+        "expect {bound} {}{}\n",
+        counted(runs, "run"),
+        time.unwrap_or_default()
+    ));
+}
+
+/// Describes a finished counterfactual: a run that was compared with another.
+fn early_row(scenario: &Scenario, run: &RunSummary) -> Option<String> {
+    run.divergence.as_ref()?;
+    let result = if run.shows_nothing() { "inconclusive" } else { run.severity.name() };
+    let failed = terminal::thousands(run.impact.iter().map(|it| it.failed).sum());
+    let settings = escape::terminal(&run.key.settings.to_arguments(scenario));
+    let lacks_event =
+        scenario.rare_event.as_ref().is_some_and(|it| !conditioned_seeds::occurred(it, run));
+    let remark = if lacks_event { " (no rare event)" } else { "" };
+    Some(format!("  {result:9}{failed:>7} failed {settings}{remark}\n"))
+}
+
 /// Shows progress as a bar on a terminal and as lines elsewhere.
 #[derive(Default)]
 pub struct Bar(Lock<State>);
 
 impl Bar {
+    /// Returns a bar that states the expected cost before the first new run.
+    pub fn of(scenario: &Arc<Scenario>, jobs: usize) -> Self {
+        Bar(Lock::new(State { scenario: Some(scenario.clone()), jobs, ..State::default() }))
+    }
+
     /// Returns the number of runs that were executed so far.
     pub fn new_runs(&self) -> u64 {
         self.0.lock().new_runs as u64
@@ -167,6 +199,10 @@ impl Bar {
 
 #[derive(Default)]
 struct State {
+    scenario: Option<Arc<Scenario>>,
+    jobs: usize,
+    /// The open queries of the current round.
+    waiting: usize,
     bar: Option<ProgressBar>,
     /// The time since the first query.
     clock: Option<Clock>,
@@ -186,7 +222,10 @@ impl State {
     fn describe(&self, seconds: f64) -> String {
         let done = self.new_runs;
         let Some(expected) = self.expected.filter(|expected| *expected > done) else {
-            return format!("{}: {}", self.what, counted(done, "run"));
+            let left =
+                (done > 0 && self.waiting > 0).then(|| seconds / done as f64 * self.waiting as f64);
+            let left = left.map(|it| format!(", {} left in this round", terminal::duration(it)));
+            return format!("{}: {}{}", self.what, counted(done, "run"), left.unwrap_or_default());
         };
         if done == 0 {
             return format!("{}: 0 of about {}", self.what, counted(expected, "run"));
@@ -201,6 +240,11 @@ impl ProgressReporter for Bar {
     fn begin(&self, queries: usize, what: &str) {
         let mut state = self.0.lock();
         what.clone_into(&mut state.what);
+        state.waiting = queries;
+        if let Some(scenario) = state.scenario.as_ref().filter(|_| state.clock.is_none()) {
+            let bound = if state.expected.is_some() { "about" } else { "at least" };
+            announce(scenario, bound, state.expected.unwrap_or(queries), state.jobs);
+        }
         let seconds = state.seconds();
         state.bar = Some(output::part_bar(queries, &state.describe(seconds)));
     }
@@ -209,8 +253,12 @@ impl ProgressReporter for Bar {
         let mut state = self.0.lock();
         state.new_runs += usize::from(new_run.is_some());
         let seconds = state.seconds();
+        state.waiting = state.waiting.saturating_sub(1);
         let text = state.describe(seconds);
         if let Some(bar) = &state.bar {
+            if let Some(row) = state.scenario.as_ref().and_then(|it| early_row(it, new_run?)) {
+                bar.suspend(|| output::print_message(&row));
+            }
             bar.inc(1);
             bar.set_message(text.clone());
             release_hint::print_if_due(bar, seconds);

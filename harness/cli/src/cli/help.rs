@@ -8,66 +8,137 @@ use super::commands::Cli;
 use super::commands::test::args::mark_repeatable;
 use super::programs;
 
-/// The commands under their headings.
-pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Explain an outage", &["run", "explain", "cutsets", "compare", "report", "export"]),
-    ("Test an operator", &["test"]),
+/// The commands under their headings, each with a summary.
+pub const GROUPS: [(&str, &[(&str, &str)]); 4] = [
     (
-        "Test a real system, such as etcd, Redis or PostgreSQL, or a simulated one",
-        &["fuzz", "interactions", "sweep", "cover", "replay"],
+        "Run a scenario",
+        &[
+            ("list", "List the built-in scenarios"),
+            ("run", "Run one (default: Monzo's outage, a minute or two)"),
+            ("replay", "Repeat a run from its seed"),
+            ("report", "Write an HTML report"),
+            ("new", "Create a scenario file"),
+            ("check", "Validate a scenario file"),
+        ],
     ),
-    ("Write a scenario", &["list", "new", "check", "schema"]),
-    ("Other commands", &["completions", "answer", "merge", "verify"]),
+    (
+        "Find failures",
+        &[
+            ("sweep", "Try many seeds"),
+            ("fuzz", "Try random faults"),
+            ("interactions", "Try pairs of faults"),
+            ("test", "Test a Kubernetes operator"),
+        ],
+    ),
+    (
+        "Explain a failure",
+        &[
+            ("explain", "Which single change prevents it?"),
+            ("cutsets", "Which conditions cause it together?"),
+            ("compare", "Which response does least harm?"),
+        ],
+    ),
+    (
+        "More",
+        &[
+            ("cover", "Try every pair of settings"),
+            ("verify", "Check that runs are deterministic"),
+            ("merge", "Merge result files"),
+            ("export", "Convert a run for another tool"),
+            ("schema", "Print a JSON Schema"),
+            ("completions", "Print a shell completion script"),
+            ("answer", "Execute one run for a job system"),
+        ],
+    ),
 ];
 
 const FIRST_STEPS: &str = "\
-A scenario file describes a cluster or a set of real programs, and the steps of an incident, \
-grouped into time windows (acts). Factors are conditions that can differ between runs, and levels \
-are their possible values. The seed determines all randomness in a run.
+Examples:
+  anatomy run grpc-quota
+  anatomy run zone-loss-9 --seed 3
+  anatomy run endpoints-null --set linkerd=1.0.0
 
-Getting started:
-  explain an outage    anatomy new mine && anatomy run mine.toml
-  test an operator     anatomy test --help
-  test a real system   anatomy fuzz quiet-etcd --program etcd=PATH, and docs/real-programs/tutorial.md
-  run a control plane  mini-apiserver --help
+To use it in cargo test, see docs/library/tutorial.md.
+`anatomy help COMMAND` lists a command's options. The manual is docs/README.md.";
 
-`anatomy help COMMAND` lists a command's options. The manual is docs/README.md in the repository.";
+/// The arguments of example commands. `test` has its own.
+const EXAMPLES: [&str; 17] = [
+    "list monzo-2017",
+    "run grpc-quota",
+    "run endpoints-null --set linkerd=1.0.0",
+    "replay zone-loss-9 --seed 3",
+    "report zone-loss-9 --open",
+    "new mine",
+    "new shop --from-manifests k8s/",
+    "check mine.toml",
+    "sweep grpc-quota --seeds 20 --out runs.jsonl",
+    "fuzz quiet-etcd --seeds 20",
+    "fuzz quiet-etcd --program etcd=/usr/bin/etcd",
+    "interactions quiet-etcd --list",
+    "interactions shop.toml",
+    "explain zone-loss-9",
+    "explain monzo-2017-short",
+    "cutsets zone-loss-9",
+    "compare zone-loss-9",
+];
 
 /// Returns the whole command line.
 pub fn command() -> Command {
     let command = programs::with_option(Cli::command()).mut_subcommands(|it| match it.get_name() {
         "test" => it.mut_args(mark_repeatable),
-        _ => it,
+        _ => {
+            let notes = it.get_after_help().map(ToString::to_string).unwrap_or_default();
+            with_examples(it, &notes)
+        }
     });
     let heading = *command.get_styles().get_header();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}".to_owned();
-    let mut groups = GROUPS.iter().peekable();
-    let mut next = 0;
-    let list = list(&command);
-    // A line that continues a description has a deeper indent.
-    for line in list.lines().filter(|line| !line.trim().is_empty()) {
-        if !line.starts_with("   ") {
-            if let Some((title, names)) = groups.next_if(|_| next == 0) {
-                let _ = write!(template, "\n\n{heading}{title}:{heading:#}");
-                next = names.len();
-            }
-            next -= 1;
+    for (title, commands) in GROUPS {
+        let _ = write!(template, "\n\n{heading}{title}:{heading:#}");
+        for (name, summary) in commands {
+            let _ = write!(template, "\n  {name:14}{summary}");
         }
-        let _ = write!(template, "\n{line}");
     }
     let _ = write!(template, "\n\n{heading}Options:{heading:#}\n{{options}}{{after-help}}");
     command.help_template(template).after_help(FIRST_STEPS)
 }
 
-/// Returns clap's list of the commands in the order of the groups.
-fn list(command: &Command) -> String {
-    let names = GROUPS.iter().flat_map(|(_, names)| *names);
-    let rows = names.filter_map(|name| {
-        Some(Command::new(name).about(command.find_subcommand(name)?.get_about()?.clone()))
+/// Ends a command's help with its examples and `notes`.
+fn with_examples(command: Command, notes: &str) -> Command {
+    let own = EXAMPLES.into_iter().filter(|it| it.split(' ').next() == Some(command.get_name()));
+    let own = Vec::from_iter(own).join("\n  anatomy ");
+    match (own.is_empty(), notes.is_empty()) {
+        (true, true) => command,
+        (true, false) => command.after_help(notes.to_owned()),
+        (false, _) => command.after_help(format!("Examples:\n  anatomy {own}\n\n{notes}")),
+    }
+}
+
+/// The options that only `--help` lists.
+const ADVANCED: &str =
+    "attach exec history search-luck search-seed success-ratio through worker-timeout";
+
+/// Reduces a command's help for `-h` to the first clause about each common option.
+pub fn shorten(command: Command) -> Command {
+    let command = command.mut_subcommands(shorten).mut_args(|arg| {
+        let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+        let end = [". ", "; ", ", and ", ", such as ", " [default"]
+            .iter()
+            .filter_map(|it| help.find(it))
+            .min();
+        let is_hidden =
+            arg.is_hide_set() || ADVANCED.split(' ').any(|it| arg.get_long() == Some(it));
+        arg.hide(is_hidden).help(help[..end.unwrap_or(help.len())].to_owned()).hide_env(true)
     });
-    let list = Command::new("anatomy").subcommands(rows).disable_help_subcommand(true);
-    let list = list.max_term_width(100).help_template("{subcommands}").render_help();
-    list.ansi().to_string()
+    with_examples(command, "--help describes all options in full.")
+}
+
+#[test]
+fn every_example_parses() {
+    for example in EXAMPLES {
+        let words = ["anatomy"].into_iter().chain(example.split(' '));
+        assert!(command().try_get_matches_from(words).is_ok(), "{example}");
+    }
 }
 
 #[test]
@@ -76,7 +147,8 @@ fn every_command_stands_under_its_heading() {
     let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
     let mut shown = Vec::from_iter(shown.map(|it| it.get_name().to_owned()));
     let page = command.render_help().to_string();
-    for (title, names) in GROUPS {
+    for (title, commands) in GROUPS {
+        let names = Vec::from_iter(commands.iter().map(|(name, _)| *name));
         let (_, rows) = page.split_once(&format!("\n{title}:\n")).expect(&page);
         let rows = rows.lines().map_while(|row| row.strip_prefix("  ")?.split(' ').next());
         assert_eq!(Vec::from_iter(rows.filter(|name| !name.is_empty())), names, "{page}");

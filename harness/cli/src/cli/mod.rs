@@ -15,6 +15,7 @@ mod help;
 mod inspection;
 mod json;
 mod live;
+mod members;
 mod output;
 mod programs;
 mod recorded_run;
@@ -31,11 +32,9 @@ pub mod value_parsers;
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-use clap::Parser;
-
 use args::WorkerArgs;
 use commands::{
-    Cli, Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz,
+    Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz,
     interactions, list, merge, new, replay, report, run, schema, sweep, test, verify,
 };
 use engine::{CannotRun, Engine, Runner};
@@ -54,6 +53,11 @@ pub fn main_with_simulator() -> ExitCode {
 }
 
 fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> ExitCode {
+    if let Ok(size) = rustix::termios::tcgetwinsize(std::io::stdout())
+        && size.ws_col > 0
+    {
+        harness_report::terminal::set_width(size.ws_col.into());
+    }
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
     let status = match dispatch(arguments, runner, engine) {
@@ -72,19 +76,36 @@ fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> Ex
     ExitCode::from(error.code())
 }
 
+/// Whether the first argument is missing, or is a scenario or an option of the default command.
+fn implies_run(parser: &clap::Command, first: Option<&std::ffi::OsString>) -> bool {
+    let Some(first) = first.map(|it| it.to_string_lossy()) else { return true };
+    if first.starts_with('-') {
+        return !["-h", "--help", "-V", "--version"].contains(&&*first);
+    }
+    first != "help"
+        && parser.find_subcommand(&*first).is_none()
+        && request::is_like_a_scenario(&first)
+}
+
 /// Executes a command. Single runs call `runner`, analyses the result of `engine`.
 fn dispatch(
-    arguments: Vec<std::ffi::OsString>,
+    mut arguments: Vec<std::ffi::OsString>,
     runner: Runner,
     engine: fn(&WorkerArgs, CannotRun) -> Engine,
 ) -> Result<u8, CliError> {
     let cannot_run = CannotRun::default();
     let engine = |args: &WorkerArgs| engine(args, cannot_run.clone());
     let workers = |args: &WorkerArgs| engine(args).execute;
-    let command = match programs::parse(help::command(), &arguments)?.command {
-        Some(command) => command,
-        None => Cli::try_parse_from(["anatomy", "run"])?.command.expect("a subcommand was given"),
-    };
+    let mut parser = help::command();
+    if implies_run(&parser, arguments.get(1)) {
+        arguments.insert(arguments.len().min(1), "run".into());
+    }
+    if arguments.iter().any(|it| it == "-h") {
+        parser = parser.mut_subcommands(help::shorten);
+    }
+    let command = programs::parse(parser, &arguments)?.command;
+    let command =
+        command.ok_or(CliError::Usage("missing command; see `anatomy --help`".to_owned()))?;
     if matches!(command, Command::Answer | Command::AnswerFamily | Command::TestWorker) {
         harness_env::real::end_on_hangup()
             .map_err(|error| CliError::Failed(format!("cannot start a thread: {error}")))?;

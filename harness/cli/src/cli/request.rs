@@ -16,10 +16,35 @@ pub fn runs_real_programs(request: &Request) -> bool {
     scenario.has_real_programs(&request.settings) || !scenario.manifests.images.is_empty()
 }
 
+/// Completes a name to a file in the working directory, or to a built-in scenario.
+fn likely_meant(name: &str) -> Option<String> {
+    let file = Some(format!("{name}.toml")).filter(|it| Path::new(it).is_file());
+    let mut built_in = scenario::BUILT_IN.iter().map(|(known, _)| known.to_string());
+    file.or_else(|| built_in.find(|it| it.starts_with(&format!("{name}-"))))
+}
+
+/// Whether a word names a scenario, or nearly does.
+pub fn is_like_a_scenario(word: &str) -> bool {
+    Path::new(word).extension().is_some_and(|it| it == "toml")
+        || scenario::BUILT_IN.iter().any(|(name, _)| *name == word)
+        || likely_meant(word).is_some()
+}
+
 /// Finds a scenario by name or path, and warns of its keys that cannot act.
 pub fn scenario(name: &str) -> Result<Arc<Scenario>, CliError> {
-    let source = scenario::source(name)?;
+    let source = scenario::source(name).map_err(|error| match (error, likely_meant(name)) {
+        (scenario::FindError::Unknown { name, .. }, Some(meant)) => {
+            let known =
+                Vec::from_iter(scenario::BUILT_IN.iter().map(|(known, _)| *known)).join(", ");
+            let help =
+                format!("did you mean `{meant}`? allowed: {known}, or the path of a .toml file");
+            scenario::FindError::Unknown { name, help }
+        }
+        (error, _) => error,
+    })?;
     let scenario = source.parse().map_err(scenario::FindError::from)?;
+    super::members::check(&scenario)
+        .map_err(|why| CliError::Usage(format!("{}: {why}", source.file)))?;
     for warning in source.warnings(&scenario) {
         super::output::print_labelled("warning", &warning);
     }

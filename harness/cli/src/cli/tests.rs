@@ -4,6 +4,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use clap::Parser;
+
+use super::commands::Cli;
 use super::*;
 use harness_scenario::outcome::{Event, digest_trace, fixtures};
 use harness_scenario::{Outcome, Request};

@@ -3,6 +3,7 @@
 mod analyses;
 mod branches;
 mod bystanders;
+mod cause_graph;
 mod claims;
 mod cli;
 mod editors;

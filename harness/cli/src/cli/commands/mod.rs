@@ -54,7 +54,7 @@ This command lets another job system execute runs. Only the `scenario` key is re
 The exit status is 0 for a complete outcome, and 2 if the input is invalid or the run panics. \
 After any other status, retry the run. See docs/outages/many-machines.md.";
 
-/// Simulates a Kubernetes cluster to explain outages, and tests operators and real systems under faults.
+/// Deterministic fault injection for etcd, Kubernetes and a service mesh
 #[derive(Parser)]
 #[command(name = "anatomy", version, max_term_width = 100)]
 pub struct Cli {

@@ -12,7 +12,7 @@ const SHARED_MIN: usize = 3;
 /// Returns the commands of each group with their full names. A command with subcommands stands for them.
 fn groups() -> Vec<(&'static str, Vec<(String, Command)>)> {
     let all = help::command();
-    let leaves = |name: &&str| {
+    let leaves = |(name, _): &(&str, &str)| {
         let command = all.find_subcommand(name).expect("a command");
         let own = |it: &Command| (format!("{name} {}", it.get_name()), it.clone());
         match command.has_subcommands() {
@@ -92,7 +92,7 @@ pub fn list() -> String {
                 "test" => "operators/command.md#options".to_owned(),
                 name => format!("options.md#{}", name.replace(' ', "-")),
             };
-            let title = title.split(',').next().filter(|_| index == 0).unwrap_or_default();
+            let title = if index == 0 { title } else { "" };
             let about = sentence(command.get_about().expect("every command has a help"));
             vec![title.to_owned(), format!("[`{name}`]({page})"), about]
         })

@@ -71,7 +71,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
             })
         })
         .collect();
-    let progress = analysis::Bar::default();
+    let progress = analysis::Bar::of(&scenario, args.analysis.workers.jobs());
     let runs = analysis::runs(&scenario, &args.analysis, engine, &progress)?;
     let clock = analysis::Clock::start();
     let queries: Vec<RunQuery> =

@@ -77,7 +77,9 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         (None, None) => simple_schedules(&scenario, &plan.settings),
         _ => Vec::new(),
     };
-    let bar = output::uneven_bar(simple.len() + seeds.clone().count(), "fuzzing");
+    let schedules = simple.len() + seeds.clone().count();
+    analysis::announce(&scenario, "about", schedules, args.analysis.workers.jobs());
+    let bar = output::uneven_bar(schedules, "fuzzing");
     let progress = Progress { args, plan: &plan, folder: &folder, bar };
     let mut searches =
         progress.search(simple.iter(), |it| fuzz_simple(&plan, seeds.start, it, &open))?;

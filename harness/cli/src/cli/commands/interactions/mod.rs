@@ -47,7 +47,8 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         min_excess: args.min_excess.as_secs_f64(),
         directory: directory.join("pairs"),
     };
-    let (build, progress) = (request::program_hash(), analysis::Bar::default());
+    let (build, progress) =
+        (request::program_hash(), analysis::Bar::of(&scenario, args.analysis.workers.jobs()));
     let clock = analysis::Clock::start();
     let found = search(&stage, &selection, &options, &|scenario| {
         let cache = RunCache::open(&directory.join("runs"), scenario, &build);

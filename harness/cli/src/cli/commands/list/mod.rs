@@ -3,13 +3,14 @@
 pub mod args;
 
 use std::fmt::Write as _;
+use std::io::IsTerminal;
 
 use serde_json::{Value, json};
 
 use crate::cli::error::CliError;
 use crate::cli::request;
 use args::ListArgs;
-use harness_report::terminal::{Paint, wrap};
+use harness_report::terminal::{Paint, width, wrap};
 use harness_scenario::{BUILT_IN, Scenario, escape};
 
 /// Lists one scenario, or all built-in ones.
@@ -18,13 +19,26 @@ pub fn list(args: &ListArgs) -> Result<u8, CliError> {
     let names = args.scenario.as_ref().map_or_else(built_in, |name| vec![name.as_str()]);
     args.json.check_summary()?;
     let (mut page, mut all) = (String::new(), Vec::new());
+    let is_index = args.scenario.is_none() && std::io::stdout().is_terminal();
     for name in names {
         let scenario = request::scenario(name)?;
-        describe(&mut page, &scenario);
+        match is_index {
+            true => page += &index_line(&scenario),
+            false => describe(&mut page, &scenario),
+        }
         all.push(summary(&scenario));
     }
+    page.extend(is_index.then_some("\n`anatomy list SCENARIO` shows its acts and factors.\n"));
     args.json.print_summary(&json!({ "scenarios": all }), || page)?;
     Ok(0)
+}
+
+/// Returns a scenario's name and as much of its title as fits on the line.
+fn index_line(scenario: &Scenario) -> String {
+    let column = BUILT_IN.iter().map(|(name, _)| name.len() + 2).max().unwrap_or(0);
+    let title = wrap(&scenario.title, width() - column - 1);
+    let more = if title.len() > 1 { "…" } else { "" };
+    format!("{:column$}{}{more}\n", scenario.name, title.first().map_or("", String::as_str))
 }
 
 /// Returns the facts of [`describe`] as JSON.
@@ -56,7 +70,9 @@ fn summary(scenario: &Scenario) -> Value {
 pub fn describe(page: &mut String, scenario: &Scenario) {
     let (head, dim, warn) = (Paint::HEAD, Paint::DIM, Paint::WARN);
     let _ = writeln!(page, "{head}{}{head:#}", escape::terminal(&scenario.name));
-    for line in [&scenario.title, &scenario.summary].into_iter().flat_map(|text| wrap(text, 98)) {
+    for line in
+        [&scenario.title, &scenario.summary].into_iter().flat_map(|text| wrap(text, width() - 2))
+    {
         let _ = writeln!(page, "  {line}");
     }
     let _ = writeln!(page, "  default seed {}", scenario.seed);
@@ -77,21 +93,23 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
         let assumed = if factor.assumption { ", assumption" } else { "" };
         let kind = factor.kind.name();
         let _ = writeln!(page, "    {:22}{levels}  {warn}[{kind}{assumed}]{warn:#}", factor.name);
-        for line in wrap(&factor.doc, 92) {
+        for line in wrap(&factor.doc, width() - 8) {
             let _ = writeln!(page, "      {dim}{line}{dim:#}");
         }
     }
     if scenario.rare_event.is_some() && scenario.factors.iter().all(|it| it.name != "race") {
         let _ = writeln!(page, "    {:22}chance | directed  {warn}[input]{warn:#}", "race");
         let doc = "`directed` forces the call order that triggers the rare event; analyses do not vary it";
-        wrap(doc, 92).iter().for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
+        wrap(doc, width() - 8)
+            .iter()
+            .for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
     }
     if !scenario.constraints.is_empty() {
         let _ = writeln!(page, "\n  {head}constraints{head:#} (levels that exclude each other)");
     }
     for constraint in &scenario.constraints {
         let _ = writeln!(page, "    {constraint}");
-        for line in wrap(&constraint.doc, 92) {
+        for line in wrap(&constraint.doc, width() - 8) {
             let _ = writeln!(page, "      {dim}{line}{dim:#}");
         }
     }
@@ -103,5 +121,13 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
         let range = format!("{} ({} to {})", number.default, number.min, number.max);
         let _ = writeln!(page, "    {:22}{range}", number.name);
         let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&number.doc));
+    }
+}
+
+#[test]
+fn index_has_one_line_that_fits_for_each_scenario() {
+    for (name, _) in BUILT_IN {
+        let line = index_line(&harness_scenario::find(name).expect("a built-in scenario"));
+        assert!(line.starts_with(name) && line.trim_end().chars().count() <= width(), "{line}");
     }
 }

@@ -13,9 +13,9 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "N", value_parser = value_parsers::seed)]
     pub seed: u64,
     /// The digest (hash) that the run printed: 32 hexadecimal digits, or at least the first 8. It
-    /// is valid only for the build that printed it
+    /// is valid only for the build that printed it. Without it, the run is repeated but not compared
     #[arg(long, value_name = "DIGEST", value_parser = value_parsers::digest)]
-    pub digest: String,
+    pub digest: Option<String>,
     #[command(flatten)]
     pub options: RunOptions,
     #[command(flatten)]

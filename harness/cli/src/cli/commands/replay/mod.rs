@@ -21,12 +21,13 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, Some(args.seed))?;
     args.json.check_summary()?;
-    let stored = digest_store::find(&digest_store::folder(), &args.digest);
+    let expected = args.digest.as_deref();
+    let stored = expected.map_or(Ok(None), |it| digest_store::find(&digest_store::folder(), it));
     request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
     let options =
         inspection::Options { artifacts: args.output.artifacts.as_deref(), ..Default::default() };
     let outcome = options.execute(request.clone(), runner)?;
-    let has_digest = outcome.digest.starts_with(&args.digest);
+    let has_digest = expected.is_none_or(|it| outcome.digest.starts_with(it));
     // A run that stops at a time can still be compared with the beginning of the stored trace.
     let is_prefix =
         request.against.as_ref().is_some_and(|it| it.starts_with(&outcome.digest_trace));
@@ -34,7 +35,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     let is_same = has_digest || stop.is_some();
     let print = |text: String| {
         let Outcome { digest, violations, .. } = &outcome;
-        let summary = serde_json::json!({ "same": is_same, "digest": digest, "violations": violations, "text": text });
+        let summary = serde_json::json!({ "same": expected.map(|_| is_same), "digest": digest, "violations": violations, "text": text });
         args.json.print_summary(&summary, || {
             let render = match args.output {
                 OutputArgs { full_timeline: true, .. } => terminal::render_run_in_full,
@@ -49,12 +50,15 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
         print(format!("the same run so far: {}\n", escape::terminal(&stop)))?;
         return Ok(u8::from(!outcome.has_passed()));
     }
+    let Some(expected) = expected else {
+        print(format!("repeated without a comparison: digest {}\n", outcome.digest))?;
+        return Ok(u8::from(!outcome.has_passed()));
+    };
     if is_same {
         print(format!("the same run: digest {}\n", outcome.digest))?;
         return Ok(u8::from(!outcome.has_passed()));
     }
-    let mut page =
-        format!("a different run: digest {}, expected {}\n", outcome.digest, args.digest);
+    let mut page = format!("a different run: digest {}, expected {expected}\n", outcome.digest);
     let key = RunKey::of(&request, &request::program_hash());
     page += &why_different(stored, &key, &request, &outcome);
     if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {

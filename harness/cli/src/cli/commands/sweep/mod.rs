@@ -47,6 +47,9 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     });
     print_reused(rows.len(), others);
 
+    if !runs.is_empty() {
+        crate::cli::analysis::announce(&scenario, "about", runs.len(), args.workers.jobs());
+    }
     let bar = output::bar(runs.len(), &format!("sweeping {}", scenario.name));
     let mut failures = Vec::new();
     let mut write_error = None;
