@@ -90,11 +90,11 @@ fn report_tells_and_draws_the_chain_with_one_value_for_each_figure() {
     assert_has(
         &page,
         &[
-            "<dt>Outage</dt><dd>4 min 50 s</dd>",
-            "<dt>outage</dt><dd>4 min 50 s</dd>",
-            "<dt>Time to detect</dt><dd>41 s</dd>",
-            "<dt>time to detect</dt><dd>41 s</dd>",
-            "<td>5 min 10 s</td><td>51 s</td><td>41 s</td>",
+            "<dt>Total outage</dt><dd>4 min 40 s</dd>",
+            "<dt>total outage</dt><dd>4 min 40 s</dd>",
+            "<dt>Time to detect</dt><dd>31 s</dd>",
+            "<dt>time to detect</dt><dd>31 s</dd>",
+            "<td>5 min</td><td>41 s</td><td>31 s</td>",
             "id=\"service-dns\" data-state=\"down\"",
             "id=\"machine-master-1\" data-state=\"down\"",
             "id=\"service-web\" data-state=\"ok\"",
