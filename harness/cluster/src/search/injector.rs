@@ -27,6 +27,7 @@ const RECOVERY: Duration = Duration::from_secs(30);
 const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
 /// A fault this close to the end of chaos comes after the test's work.
 const LAST_MOMENT: Duration = Duration::from_millis(2);
+const SEND_DELAY: Duration = Duration::from_millis(1);
 const BASELINE_POINTS_MAX: usize = 2000;
 const RECOVERY_POINTS_MAX: usize = 100;
 
@@ -181,7 +182,11 @@ impl Injector {
             for (index, fault) in self.schedule.faults.iter().enumerate() {
                 if fault.victim == name && fault.moment == moment {
                     sim.log_detail(format!("{name}: {} {call}{}", ordinal(nth), describe(event)));
-                    self.begin(sim, index, &exposures, Request::of(sim, event));
+                    if fault.action == Action::PowerOff && event.operation == Operation::Write {
+                        sim.begin_after_sending(event.process, index, moment.clone());
+                    } else {
+                        self.begin(sim, index, &exposures, Request::of(sim, event));
+                    }
                 }
             }
         }
@@ -359,6 +364,16 @@ impl Sim {
             RECOVERY_POINTS_MAX
         });
         trace
+    }
+
+    /// Freezes the writer until its packet has left the host. An immediate power loss would discard it.
+    fn begin_after_sending(self, writer: usize, index: usize, moment: Moment) {
+        let Some(process) = self.unit_of(writer).map(|unit| unit.process()) else { return };
+        self.world.pause(&process);
+        self.after(SEND_DELAY, move |injector| {
+            self.world.resume(&process);
+            injector.begin_at(self, index, &moment);
+        });
     }
 
     fn injector(self) -> Rc<Injector> {

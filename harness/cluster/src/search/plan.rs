@@ -10,7 +10,7 @@ use harness_env::Rng;
 
 use super::injector::Trace;
 use super::points::{Counter, Point, hash, log};
-use super::schedule::{Action, Call, Fault, Moment, Schedule};
+use super::schedule::{Action, Fault, Moment, Schedule};
 
 /// Shorter than typical election timeouts.
 pub(super) const SHORT: Duration = Duration::from_millis(500);
@@ -164,14 +164,11 @@ fn is_instant(point: &Point, action: Action) -> bool {
     point.is_pod && action == Action::Kill
 }
 
-/// Gradual faults depend less on the exact call. A power loss differs from a kill mostly at a sync, and
-/// after a read, which leaves the peer waiting.
+/// Gradual faults depend less on the exact call.
 fn penalty(action: Action, moment: &Moment) -> u32 {
     match (action, moment) {
-        (Action::Kill | Action::Pause | Action::Isolate | Action::LoseReply, _) => 0,
-        (_, Moment::Time(_))
-        | (Action::PowerOff, Moment::Call(_, Call::Sync | Call::ReadFrom(_))) => 0,
-        (Action::PowerOff, _) => 1,
+        (Action::Kill | Action::Pause | Action::PowerOff, _) => 0,
+        (Action::Isolate | Action::LoseReply, _) | (_, Moment::Time(_)) => 0,
         _ => 3,
     }
 }

@@ -242,9 +242,9 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     insta::assert_snapshot!(search, @r"
     no failure in 60 runs
       reads, writes and syncs in the baseline: 2; fault points without repeats: 3
-      single faults: 29 of 54; pairs: 17 of 672; random schedules: 11
+      single faults: 29 of 54; pairs: 17 of 640; random schedules: 11
       without faults, but with split reads and yields at locks: 2
-      not tried: 680; raise `budget` or ANATOMY_SCHEDULES for more
+      not tried: 648; raise `budget` or ANATOMY_SCHEDULES for more
     ");
 }
 
@@ -278,4 +278,15 @@ fn faults_without_an_effect_do_not_pass() {
             "{kind:?}"
         );
     }
+}
+
+#[test]
+fn write_arrives_before_the_power_loss_that_follows_it() {
+    sim().schedule("power off a after its 1st write to test, for 45s").run(async |sim| {
+        sim.host("a", echo);
+        sim.chaos("a", &[Chaos::PowerLoss]);
+        assert_eq!(call("a", "first").await?, "first");
+        assert!(call("a", "second").await.is_err());
+        Ok(())
+    });
 }
