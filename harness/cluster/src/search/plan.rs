@@ -31,6 +31,8 @@ struct Candidate<'a> {
     action: Action,
     duration: Duration,
     cost: u32,
+    /// Whether it starts during the fault of `base`.
+    overlaps: bool,
 }
 
 /// A run with one fault that passed.
@@ -73,10 +75,28 @@ pub(super) fn pairs(baseline: &Trace, singles: &[Single], budget: usize) -> Plan
             second.cost += penalty(first.action, &first.moment)
                 + u32::from(is_routine)
                 + log(same_effect.max(same_pair));
-            all.push(second);
+            all.push(Candidate { overlaps: is_during, ..second });
         }
     }
+    spread_over_combinations(&mut all);
     cheapest(all, budget)
+}
+
+/// Far more pairs look new than fit the budget, so each combination of victims and second fault gets its turn.
+fn spread_over_combinations(pairs: &mut [Candidate<'_>]) {
+    sort_by_cost(pairs);
+    let mut earlier = Counter::default();
+    for second in pairs {
+        let first = &second.base.faults[0];
+        let combination =
+            hash((&first.victim, &second.point.victim, second.action, second.overlaps));
+        second.cost += log(earlier.next(combination));
+    }
+}
+
+fn sort_by_cost(candidates: &mut [Candidate<'_>]) {
+    Rng::from_key(0).shuffle(candidates);
+    candidates.sort_by_key(|candidate| candidate.cost);
 }
 
 /// Runs without faults, but with split reads and extra yields. The first one has the baseline's seed.
@@ -144,6 +164,7 @@ fn candidates<'a>(base: &'a Schedule, trace: &'a Trace) -> Vec<Candidate<'a>> {
                 action,
                 duration,
                 cost,
+                overlaps: false,
             }));
         }
     }
@@ -174,8 +195,7 @@ fn penalty(action: Action, moment: &Moment) -> u32 {
 }
 
 fn cheapest(mut candidates: Vec<Candidate<'_>>, budget: usize) -> Plan {
-    Rng::from_key(0).shuffle(&mut candidates);
-    candidates.sort_by_key(|candidate| candidate.cost);
+    sort_by_cost(&mut candidates);
     let schedules = candidates.iter().take(budget).map(
         |&Candidate { base, point, action, duration, .. }| {
             base.with(Fault {
