@@ -12,7 +12,8 @@ use fantoccini::{Client, ClientBuilder, Locator};
 use harness_report::incident_report::{Analyses, Report};
 use harness_scenario::Outcome;
 use harness_scenario::outcome::ComponentState;
-use harness_scenario::outcome::event_kind::ETCD_LEADER;
+use harness_scenario::outcome::buckets;
+use harness_scenario::outcome::event_kind::{ETCD_LEADER, STANDIN_OFF, STANDIN_ON};
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -216,9 +217,17 @@ fn assert_shown(shown: &Value, outcome: &Outcome, at: f64) {
     assert_eq!(shown["clock"], short_incident().calendar.time(at));
     for journey in &outcome.journeys {
         let mut started = journey.buckets.iter().filter(|bucket| bucket.start as f64 <= at);
-        let ratio = started.next_back().and_then(|bucket| bucket.ratio()).expect("requests");
-        let percent = format!("{} %", (ratio * 100.0).floor());
-        assert_eq!(shown["journeys"][&journey.name], percent, "{} at {at}", journey.name);
+        let bucket = started.next_back().expect("a bucket");
+        let ratio = bucket.ratio().expect("requests");
+        let end = (bucket.start + buckets::WIDTH) as f64;
+        let count =
+            |kind: &str| outcome.timeline.iter().filter(|e| e.kind == kind && e.at <= end).count();
+        let text = if journey.name == "card-payment" && count(STANDIN_ON) > count(STANDIN_OFF) {
+            "stand-in".to_owned()
+        } else {
+            format!("{} %", (ratio * 100.0).floor())
+        };
+        assert_eq!(shown["journeys"][&journey.name], text, "{} at {at}", journey.name);
     }
     let mut elected = outcome.timeline.iter().filter(|e| e.kind == ETCD_LEADER && e.at <= at);
     let leader = &elected.next_back().expect("etcd has a leader").machine;
