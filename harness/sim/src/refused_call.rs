@@ -231,7 +231,7 @@ fn find_caller(backtrace: &str) -> (String, String) {
     let mut functions = String::new();
     let mut last = "a library";
     let mut first_without_source = None;
-    // The first frames are those of this crate, with the combinators that it calls.
+    // Skip this crate's frames, and the `core` combinators between them.
     for frame in
         frames.skip_while(|frame| !is_own(frame)).skip_while(|it| is_own(it) || is_core(it))
     {

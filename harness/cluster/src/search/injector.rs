@@ -38,7 +38,7 @@ pub(crate) struct Trace {
     pub(super) starts: Vec<Option<Duration>>,
     /// Whether any of them stopped a program, or affected a packet, a disk or a clock.
     pub(super) has_effect: bool,
-    /// All points of a run without faults, or those during a single fault and its recovery.
+    /// Where another fault could start: anywhere in a baseline, or during a single fault and its recovery.
     pub(super) points: Vec<Point>,
     /// The number of calls, including the repeats.
     pub(super) calls: usize,
