@@ -134,9 +134,15 @@ impl Program {
     /// Returns the first word of the container's `command` if that runs in place of another command of this machine.
     pub fn displacer(&self) -> Option<&str> {
         let name = self.own_name.as_deref().filter(|_| self.image.is_machine)?;
-        let program = self.find(name.as_ref())?;
-        let is_same = matches!(&self.entry_point[..], [only] if self.find(only).is_some_and(|it| it == program));
+        let program = self.file_of(name.as_ref())?;
+        let is_same =
+            matches!(&self.entry_point[..], [only] if self.file_of(only) == Some(program));
         (!is_same).then_some(name)
+    }
+
+    /// Returns the file of a program. Links such as `/bin` give one file several paths.
+    fn file_of(&self, name: &OsStr) -> Option<PathBuf> {
+        self.root.find(&self.find(name)?)
     }
 
     /// Returns the path of a program in the container.

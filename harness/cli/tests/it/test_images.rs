@@ -325,6 +325,12 @@ fn container_that_fails_in_its_own_command_says_that_the_image_was_not_used() {
     let edit = r"sed 's|name: main,|& command: [sh, /app/main.sh],|' pods/plain.yaml";
     shell(&format!("{edit} | {ONCE} --install - --image 'sleep 1000'"))
         .assert(1, &["its own `command` begins with `sh`"]);
+    for same in ["sh", "/bin/sh", "/usr/bin/../bin/sh"] {
+        shell(&format!(
+            "{edit} | {ONCE} --install - --image {same} 2>&1 | grep -c 'its own `command`'"
+        ))
+        .assert(1, &["0"]);
+    }
 }
 
 #[test]
