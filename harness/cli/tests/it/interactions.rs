@@ -135,6 +135,36 @@ fn finding_gets_a_role_and_a_fix_and_the_check_follows_the_manifests() {
 
 #[test]
 #[ignore = "slow"]
+fn budget_for_pods_that_cannot_move_is_blocked_and_no_fix() {
+    let folder = fragile_shop();
+    replace(&folder, "fragile-shop.yaml", "replicas: 1", "replicas: 2");
+    let pod = "{labels: {app: api}}\n    spec:";
+    let pinned = format!("{pod}\n      nodeSelector: {{kubernetes.io/hostname: node-1}}");
+    replace(&folder, "fragile-shop.yaml", pod, &pinned);
+    let found = search(&folder, "--only drain:node-1 --budget 0", "found", 0);
+    let fix = &found["weaknesses"][0]["fix"];
+    assert_eq!(fix["verdict"], "blocked", "{fix:#}");
+    assert_eq!(fix["edits"][0]["remedy"], "disruption-budget");
+    assert_eq!(found["all_fixes"], Value::Null);
+}
+
+#[test]
+#[ignore = "slow"]
+fn explanation_of_a_pair_omits_services_that_no_journey_reaches() {
+    let folder = fragile_shop();
+    let unused = "---\n{apiVersion: apps/v1, kind: Deployment, metadata: {name: a-batch}, spec: {
+        replicas: 6, selector: {matchLabels: {app: batch}}, template: {metadata: {labels: {app: batch}},
+        spec: {containers: [{name: batch, image: 'batch:1'}]}}}}\n";
+    folder.write("fragile-shop.yaml", &(folder.read("fragile-shop.yaml") + unused));
+    replace(&folder, "fragile-shop.yaml", "initialDelaySeconds: 30", "periodSeconds: 1");
+    let found = search(&folder, "--only cordon,drain --no-fixes", "found", 0);
+    assert!(found["findings"][0]["mechanism"].to_string().contains("a-batch"), "{found:#}");
+    let why = found["weaknesses"][0]["why"].to_string();
+    assert!(why.contains("do not fit") && !why.contains("a-batch"), "{why}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn blocked_drain_is_not_fixed_and_an_older_weakness_is_not_new() {
     let folder = fragile_shop();
     replace(&folder, "fragile-shop.toml", "pair-budget = 200", "pair-budget = 0");

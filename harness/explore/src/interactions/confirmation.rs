@@ -170,7 +170,8 @@ impl Confirmation<'_, '_> {
             losses: sample.fresh_losses().to_vec(),
             confirmed_seeds: pair.map_or(sample.failures(), Finding::confirmed_seeds),
             why: match mechanism.filter(|_| own.violations.is_empty()) {
-                Some(it) => it.describe([&candidates[0].label(), &candidates[1].label()]),
+                Some(it) => diagnosis::affecting_users(stage, it)
+                    .describe([&candidates[0].label(), &candidates[1].label()]),
                 None => diagnosis::describe(own),
             },
             services: distinct(sample.runs.iter().flat_map(|it| diagnosis::services(stage, it))),

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use harness_scenario::internal::Calls;
 use harness_scenario::internal::lists::{distinct, group_by};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{Reference, State, StateClass, StateKind};
 
 use super::stage::Stage;
 use super::weakness::Point;
+use crate::causes::mechanism::Mechanism;
 use crate::runs::RunSummary;
 
 /// The number of state kinds that a description names.
@@ -70,6 +72,20 @@ pub(super) fn describe(run: &RunSummary) -> Vec<String> {
     });
     let violations = run.violations.iter().map(|it| format!("{} reports a violation", it.checker));
     distinct(violations.chain(states))
+}
+
+/// Returns a mechanism without the states of services that no journey reaches, such as a load generator.
+pub(super) fn affecting_users(stage: &Stage, mechanism: &Mechanism) -> Mechanism {
+    let calls = Calls::of(&stage.scenario, &stage.settings);
+    let is_reached = |state: &State| {
+        let mut journeys = stage.scenario.workload.journeys.iter();
+        journeys.any(|it| calls.can_reach(&[&state.subject], &it.name))
+    };
+    let mut reached = mechanism.clone();
+    reached.only_with_both.retain(is_reached);
+    reached.missing.retain(|it| is_reached(&it.state));
+    reached.amplified.retain(|it| is_reached(&it.state));
+    reached
 }
 
 /// Returns the success ratio of all journeys, from one interval before the first fault.

@@ -20,7 +20,7 @@ pub(super) struct Suspect<'s> {
     /// Present for a pair.
     pub cell: Option<&'s Cell>,
     pub threshold: Threshold,
-    /// The services that suffered, the worst first.
+    /// The services that suffered, the best role first. That is usually the worst hit.
     pub services: Vec<String>,
     /// Whether the earlier manifests did better with this seed.
     pub may_be_new: bool,
@@ -66,7 +66,25 @@ pub(super) fn singles<'s>(
             services,
         }
     });
-    suspects.collect()
+    let mut suspects = Vec::from_iter(suspects);
+    put_stores_first(&mut suspects);
+    suspects
+}
+
+/// Makes a database the role of its eviction, if another drain already covers the stateless services. With a
+/// neighbour as the role, any edit that moves the two apart would pass as a fix.
+fn put_stores_first(suspects: &mut [Suspect<'_>]) {
+    let is_stateless = |it: &Suspect<'_>| {
+        it.candidates[0].disruption == Disruption::Eviction && matches!(it.group, Group::Kinds(_))
+    };
+    if !suspects.iter().any(is_stateless) {
+        return;
+    }
+    for suspect in suspects {
+        if let Group::Service(Disruption::Eviction, stores) = &suspect.group {
+            suspect.services.sort_by_key(|it| !stores.contains(it));
+        }
+    }
 }
 
 /// Returns the pairs that interacted, in the order in which to confirm them.
@@ -144,4 +162,23 @@ fn drain_of_a_database_is_a_separate_finding() {
     let stateless = Group::of_single(&drains[0], BTreeSet::new());
     assert!(stateless == Group::of_single(&drains[1], BTreeSet::new()));
     assert!(stateless != Group::of_single(&drains[1], ["db".to_owned()].into()));
+}
+
+#[test]
+fn database_is_the_role_only_if_another_drain_covers_its_neighbours() {
+    use super::tests::{select, stage};
+    let drain =
+        &select(&stage("ordinary-day", "", &[]), "drain", "", 1).expect("drains").candidates[0];
+    let mut suspects = [BTreeSet::from(["db".to_owned()]), BTreeSet::new()].map(|stores| Suspect {
+        candidates: vec![drain.clone()],
+        cell: None,
+        threshold: Threshold::above(0.0, 10.0),
+        services: ["web".to_owned()].into_iter().chain(stores.clone()).collect(),
+        may_be_new: false,
+        group: Group::of_single(drain, stores),
+    });
+    put_stores_first(&mut suspects[..1]);
+    assert_eq!(suspects[0].services, ["web", "db"]);
+    put_stores_first(&mut suspects);
+    assert_eq!(suspects[0].services, ["db", "web"]);
 }

@@ -71,6 +71,17 @@ fn fix_rows(fix: &Fix, before: f64) -> Vec<Row> {
     rows
 }
 
+/// Names the kinds of edits, for a finding that gets only one line.
+pub fn brief_fix(fix: &Fix) -> String {
+    let remedies = distinct(fix.edits.iter().map(|it| it.remedy.name())).join(" and ");
+    match fix.verdict {
+        FixVerdict::Fixed => format!("fixed by {remedies}"),
+        FixVerdict::Reduced => format!("reduced by {remedies}"),
+        FixVerdict::Blocked => format!("blocked by {remedies}"),
+        FixVerdict::None => "no fix found".to_owned(),
+    }
+}
+
 fn failed_attempts(fix: &Fix) -> String {
     if fix.tried.is_empty() {
         return "no standard edit applies".to_owned();

@@ -57,7 +57,11 @@ fn same_as(weakness: &Weakness) -> Option<&String> {
 fn brief(all: &[Weakness], weakness: &Weakness, rank: usize) -> String {
     let mut text = String::new();
     let shared = all.iter().position(|it| Some(&it.case.title) == same_as(weakness));
-    let remark = shared.map(|n| format!("; same fix as {}", n + 1)).unwrap_or_default();
+    let remark = match (shared, &weakness.fix) {
+        (Some(n), _) => format!("; same fix as {}", n + 1),
+        (None, Some(fix)) => format!("; {}", finding::brief_fix(fix)),
+        (None, None) => String::new(),
+    };
     let line =
         format!("{}: {} lost{remark}", title(weakness), wording::seconds(weakness.case.loss));
     paragraph(&mut text, &format!("{rank:<2} "), 3, &line);
@@ -153,4 +157,24 @@ fn many_findings_fit_one_screen_and_a_new_one_keeps_its_details() {
         page.contains("14 mesh-restart: 80 s lost\n15 [new] mesh-restart\n   impact"),
         "{page}"
     );
+}
+
+#[test]
+fn finding_on_one_line_says_that_it_has_no_fix() {
+    use harness_explore::fixtures::interactions::{loss, search};
+    use harness_explore::interactions::{Fix, FixVerdict};
+
+    let mut all = search(loss, |it| it.budget = Some(0)).expect("a result").weaknesses;
+    all[0].fix = Some(Fix {
+        verdict: FixVerdict::None,
+        edits: Vec::new(),
+        loss: None,
+        same_as: None,
+        blocked: None,
+        stateful: Vec::new(),
+        curve: Vec::new(),
+        tried: Vec::new(),
+        directory: None,
+    });
+    assert_eq!(brief(&all, &all[0], 1), "1  mesh-restart: 80 s lost; no fix found\n");
 }
