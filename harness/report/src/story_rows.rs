@@ -142,6 +142,12 @@ fn distant_causes(lines: &[Line], n: usize) -> BTreeSet<usize> {
         .collect()
 }
 
+/// Explains the letters, if any line has one.
+pub(crate) fn legend(lines: &[Line]) -> Option<&'static str> {
+    let has_letters = (0..lines.len()).any(|n| !distant_causes(lines, n).is_empty());
+    has_letters.then_some("refer to other lines: `from` names a cause, `with` a second one")
+}
+
 fn with_letters(lines: &[Line]) -> Vec<Line> {
     let named = BTreeSet::from_iter((0..lines.len()).flat_map(|n| distant_causes(lines, n)));
     let letter_of = |n: usize| letter(named.range(..n).count());

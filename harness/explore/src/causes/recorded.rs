@@ -118,7 +118,7 @@ fn covers(graph: &Graph, node: usize, chain: &Chain, n: usize) -> bool {
 }
 
 /// Adds a state, with edges from the earlier nodes that it refers to.
-fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
+pub(crate) fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
     if let Some(known) = graph.state(state) {
         return known;
     }
@@ -176,7 +176,7 @@ fn referenced_states(states: &[State], state: usize) -> impl Iterator<Item = usi
     })
 }
 
-pub(crate) fn state_link(states: &[State], n: usize) -> Link {
+fn state_link(states: &[State], n: usize) -> Link {
     let state = &states[n];
     let kind = state.kind.name().to_owned();
     Link { at: state.start, kind, text: state.describe(), state: Some(n), ..Link::default() }

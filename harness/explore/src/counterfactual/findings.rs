@@ -115,8 +115,9 @@ impl Explanation {
         let target = self.target.noun();
         if !self.reaches {
             return vec![format!(
-                "The run does not reach {target}. The comparison is of the journeys and the checkers alone; \
-                 `anatomy run` also shows when the control plane is down."
+                "The run's severity is below `{}`. Only journeys and checkers are compared; \
+                 `anatomy run` also shows when the control plane is down.",
+                self.target.name()
             )];
         }
         let none = self

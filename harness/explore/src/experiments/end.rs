@@ -126,7 +126,9 @@ impl Tail<'_> {
         let bound =
             if failure.outage.is_some_and(|it| it.has_ended) { "about " } else { "at least " };
         let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
-        let undoing = if rolled_back(on, self.trigger).is_some() { "the rollback of " } else { "" };
+        let undoing = rolled_back(on, self.trigger)
+            .map(|at| format!(", whose rollback completes at {},", on.time(at)))
+            .unwrap_or_default();
         let resumed = failure.outage.and_then(|it| it.resumed);
         let has_break = resumed.is_some_and(|at| at as f64 > self.window.start);
         let pause = if has_break { ", with a break" } else { "" };
@@ -134,9 +136,11 @@ impl Tail<'_> {
             true => "",
             false => " (requests fail in that time without that step too)",
         };
-        findings.add_note(format!(
-            "in this run, {name} outlasts {undoing}{trigger} by {bound}{length}{pause}{why}{but}"
-        ));
+        let claim = format!("outlasts {trigger}{undoing} by {bound}{length}{pause}{why}{but}");
+        // Outages that overlap can share their tail.
+        if !findings.has_note_ending(&claim) {
+            findings.add_note(format!("in this run, {name} {claim}"));
+        }
         let kinds = lists::group_by(persisting, |a, b| states[*a].kind == states[*b].kind);
         kinds.iter().take(2).map(|same| same[0]).collect()
     }

@@ -85,6 +85,10 @@ impl Findings {
         }
     }
 
+    pub fn has_note_ending(&self, claim: &str) -> bool {
+        self.notes.iter().any(|it| it.ends_with(claim))
+    }
+
     /// Adds an end. A tested one replaces an earlier end of the same step.
     pub fn add_end(&mut self, at: f64, step: Option<usize>, text: String, basis: Basis) {
         let graph = &mut self.graph;
@@ -161,7 +165,7 @@ impl Findings {
                 Some(node) => node,
                 None if is_news || is_needed => {
                     added += 1;
-                    self.graph.add(LineKind::State, recorded::state_link(on.states(), index))
+                    recorded::add_state(&mut self.graph, on.states(), index)
                 }
                 None => continue,
             };

@@ -87,7 +87,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
         found.causes.iter().filter(|it| it.same_as.is_none()).filter(is_untold).collect();
     if !others.is_empty() && found.target != Severity::DataLoss {
         let all = words::either(changes(scenario, run, found, &others, &[]));
-        clauses.push(format!("the severity does not reach {} {all}", found.target.name()));
+        clauses.push(format!("the severity stays below {} {all}", found.target.name()));
     }
     let mut causes = parts.iter().flat_map(|part| part.causes.iter().flatten());
     let is_one_seed = causes.any(|cause| cause.seeds.is_empty());

@@ -267,12 +267,14 @@ impl State {
             StateKind::StaleEndpoints => "the {} Endpoints are updated",
             StateKind::StaleRoutes => "the last request to a stopped {} pod fails",
             StateKind::PolicyDrops => "the last dropped request to {} times out",
-            StateKind::ProxyWithoutRoutes => "the {} proxies no longer lack routes",
+            StateKind::ProxyWithoutRoutes => "all running {} proxies have routes again",
             StateKind::BreakerOpen => "the circuit breaker stops rejecting calls to {}",
             StateKind::Overloaded => "{} is no longer overloaded",
             StateKind::ApiserverOverloaded => "the apiserver on {} is no longer overloaded",
             StateKind::RoutesFrozen => "{} stops using stale routes",
-            StateKind::RoutesDropped | StateKind::RoutesMissing => "{} no longer lacks routes",
+            StateKind::RoutesDropped | StateKind::RoutesMissing => {
+                "all running {} pods have routes again"
+            }
             StateKind::NoQuorum => "{} has a quorum again",
             StateKind::NoApiserver => "an {} is running again",
             StateKind::NoWrites => "{} writes reach etcd again",

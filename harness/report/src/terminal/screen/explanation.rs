@@ -7,6 +7,7 @@ use crate::storyline;
 use crate::terminal::text::{Paint, paint, wrap};
 use crate::terminal::verdict::listed;
 use crate::terminal::{explanation, width};
+use harness_explore::counterfactual::but_for::ButFor;
 use harness_explore::counterfactual::{Explanation, Role};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
@@ -91,20 +92,27 @@ fn other_changes(found: &Explanation) -> String {
     let Some(all) = found.attribution() else { return page };
     let shown = Vec::from_iter(all.changes.iter().flat_map(|it| &it.set).chain(&all.undecided));
     let rest = found.changes().filter(|it| {
-        it.role != Role::Inconclusive
-            && it.severity <= found.severity
-            && !shown.contains(&&it.setting())
+        it.role != Role::Inconclusive && !is_worse(found, it) && !shown.contains(&&it.setting())
     });
     let (useless, helpful): (Vec<_>, Vec<_>) = rest.partition(|it| {
-        it.rare_event_differs
-            || (matches!(it.role, Role::Unchanged | Role::Worsens) && !found.is_cause(it))
+        it.rare_event_differs || (it.role == Role::Unchanged && !found.is_cause(it))
     });
     for (label, changes) in [("also helps", helpful), ("no help", useless)] {
         let settings = Vec::from_iter(changes.iter().map(|it| it.setting()));
         listed(&mut page, label, Paint::DIM, &[settings.join(", ")]);
     }
     listed(&mut page, "undecided", Paint::WARN, storyline::undecided(found).as_slice());
+    if all.changes.iter().any(|it| it.directed) {
+        let text = "race=directed forces the race, so chance does not explain those rows";
+        listed(&mut page, "note", Paint::DIM, &[text.to_owned()]);
+    }
     page
+}
+
+fn is_worse(found: &Explanation, change: &ButFor) -> bool {
+    let loses_more =
+        change.role == Role::Worsens && !change.rare_event_differs && !found.is_cause(change);
+    loses_more || change.severity > found.severity
 }
 
 /// Lists the run's warnings, and the results and limits that the table does not show.
@@ -135,9 +143,10 @@ fn remarks(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String
             causes.map(|it| format!("of {}: {}", found.target.noun(), found.describe_cause(it)));
         add("causes", Paint::HEAD, causes.collect());
     }
-    let worse = found.changes().filter(|it| it.severity > found.severity);
-    let worse =
-        worse.map(|it| format!("{} {}", it.severity.noun(), describe_change(scenario, run, it)));
+    let worse = found.changes().filter(|it| is_worse(found, it)).map(|it| {
+        let harm = if it.severity > found.severity { it.severity.noun() } else { "more lost time" };
+        format!("{harm} {}", describe_change(scenario, run, it))
+    });
     add("worse", Paint::WARN, worse.collect());
 
     let of_outages = found.distinct_outages().iter().flat_map(|one| {

@@ -66,6 +66,9 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     for (label, style, text) in header::inputs(scenario, outcome) {
         listed(&mut page, label, style, &[text]);
     }
+    if let Some(legend) = story_rows::legend(&lines) {
+        listed(&mut page, "letters", Paint::DIM, &[legend.to_owned()]);
+    }
     let next = escape::terminal(&next_command(scenario, outcome));
     let _ = writeln!(page, "  {}{next}", paint(Paint::HEAD, &format!("{:12}", "next")));
     if let Some(arguments) = shorter_explanation(scenario, outcome) {

@@ -98,6 +98,7 @@ fn distant_cause_gets_a_letter_and_an_unlinked_step_no_mark() {
     let page = top(&outcome(&[(0, 60)], 20..30), &lines);
     let expected = "[A] a quota\n  14:10:10  a delay\n  14:10:20  a deletion → no pod (with A)\n";
     assert!(page.contains(expected), "{page}");
+    assert!(story_rows::legend(&lines).is_some() && story_rows::legend(&lines[..3]).is_none());
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl Run<'_> {
                     let mut fact = self.lasting(kind, MESH, (at, event), &[NAMER_READY]);
                     if is_null {
                         let null = self.add_null(field(event, "namespace"), at);
-                        fact = fact.detail("NullPointerException").after(null);
+                        fact = fact.detail("NullPointerException parsing null").after(null);
                     }
                     self.facts.add(fact);
                 }

@@ -34,15 +34,24 @@ pub fn settings_annotation(service: &str) -> String {
 
 /// Returns the service of a container, and whether it is the one that serves.
 pub fn service_of(scenario: &Scenario, pod: &Value, container: &str) -> (String, bool) {
-    let owner = accessors::controller(pod).map_or(accessors::name(pod), |it| text(it, "/name"));
-    let hash = format!("-{}", text(pod, "/metadata/labels/pod-template-hash"));
-    let workload = owner.strip_suffix(&hash).unwrap_or(owner);
-    if main_container(pod, workload)["name"] != container {
-        return (container.to_owned(), false);
+    match main_container(pod, workload_of(pod))["name"] == container {
+        true => (main_service(scenario, pod).to_owned(), true),
+        false => (container.to_owned(), false),
     }
+}
+
+/// Returns the service of a pod's main container.
+fn main_service<'a>(scenario: &'a Scenario, pod: &'a Value) -> &'a str {
+    let workload = workload_of(pod);
     let mut known = scenario.manifests.workloads.iter();
     let known = known.find(|it| it.name == workload && it.namespace == accessors::namespace(pod));
-    (known.map_or(workload, |it| &it.service).to_owned(), true)
+    known.map_or(workload, |it| &it.service)
+}
+
+fn workload_of(pod: &Value) -> &str {
+    let owner = accessors::controller(pod).map_or(accessors::name(pod), |it| text(it, "/name"));
+    let hash = format!("-{}", text(pod, "/metadata/labels/pod-template-hash"));
+    owner.strip_suffix(&hash).unwrap_or(owner)
 }
 
 /// Returns the CPU in thousandths of a core and the memory in bytes of `requests` or `limits`.
@@ -208,7 +217,7 @@ impl Model for SharedModel {
         if policy == "Never" || images.registry.pull(worker, image, policy == "Always") {
             return Ok(());
         }
-        let (service, _) = service_of(&images.scenario, pod, text(container, "/name"));
+        let service = main_service(&images.scenario, pod);
         tracing::info!(
             kind = POD_PULL_FAILED,
             service,

@@ -84,10 +84,12 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
         let _ = writeln!(page, "    {:22}{when}{warn}{assumed}{warn:#}", act.name);
         let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&act.doc));
     }
-    let _ = writeln!(
-        page,
-        "\n  {head}factors{head:#} (--set FACTOR=LEVEL; the first level is the default)"
-    );
+    if !scenario.factors.is_empty() || scenario.rare_event.is_some() {
+        let _ = writeln!(
+            page,
+            "\n  {head}factors{head:#} (--set FACTOR=LEVEL; the first level is the default)"
+        );
+    }
     for factor in &scenario.factors {
         let levels = factor.levels.join(" | ");
         let assumed = if factor.assumption { ", assumption" } else { "" };
