@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use libc::{EPERM, pthread_t, timespec};
 
-use super::fail;
+use super::{Symbol, fail};
 use crate::posix::{ROLE, Role, is_director, jobs, role};
 use crate::refused_call::{self, Call, is_process, refuse};
 use crate::watchdog;
@@ -52,14 +52,6 @@ overrides! {
         })
     }
 
-    fn exit(status: c_int) -> () {
-        is_process().then(|| {
-            refused_call::explain_exit(status);
-            // `exit` would first drop the state of this run, in the middle of a poll.
-            libc::_exit(FAILED_TEST)
-        })
-    }
-
     fn pthread_create(
         thread: *mut pthread_t, attributes: usize, main: ThreadMain, argument: *mut c_void
     ) -> c_int {
@@ -71,6 +63,19 @@ overrides! {
         refused_call::observe_join(thread);
         None
     }
+}
+
+/// `overrides!` cannot define a function that never returns.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn exit(status: c_int) -> ! {
+    if is_process() {
+        refused_call::explain_exit(status);
+        // `exit` would first drop the state of this run, in the middle of a poll.
+        libc::_exit(FAILED_TEST)
+    }
+    let real: Option<unsafe extern "C" fn(c_int) -> !> =
+        std::mem::transmute(Symbol::new("exit\0").address());
+    real.expect("the C library has this function")(status)
 }
 
 fn sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
