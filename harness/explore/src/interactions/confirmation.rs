@@ -90,7 +90,7 @@ impl Confirmation<'_, '_> {
     /// Returns the suspect's candidates with roles as targets, if they then still fail.
     fn by_role(&self, suspect: &Suspect<'_>) -> Result<Vec<Candidate>, SearchError> {
         let stage = self.stage;
-        for service in suspect.services.iter().take(ROLES_MAX) {
+        for service in suspect.roles().into_iter().take(ROLES_MAX) {
             let aimed =
                 Vec::from_iter(suspect.candidates.iter().map(|it| roles::aim(stage, it, service)));
             let experiment = Experiment { stage, candidates: &aimed, threshold: suspect.threshold };

@@ -20,11 +20,33 @@ pub(super) struct Suspect<'s> {
     /// Present for a pair.
     pub cell: Option<&'s Cell>,
     pub threshold: Threshold,
-    /// The services that suffered, the best role first. That is usually the worst hit.
+    /// The services that suffered, the worst hit first.
     pub services: Vec<String>,
+    /// The services among them that come first as a role.
+    preferred_roles: Vec<String>,
     /// Whether the earlier manifests did better with this seed.
     pub may_be_new: bool,
     group: Group,
+}
+
+impl Suspect<'_> {
+    /// Returns the services to try as its role, the best first.
+    pub fn roles(&self) -> Vec<&String> {
+        let mut roles = Vec::from_iter(&self.services);
+        roles.sort_by_key(|it| !self.preferred_roles.contains(it));
+        roles
+    }
+
+    /// Compares it with the services that suffered on the earlier manifests. If those spared its worst-hit
+    /// service or its role, it may be new, and that service becomes its role.
+    pub fn compare_services(&mut self, earlier: &[String]) {
+        let leading = [self.services.first(), self.roles().first().copied()];
+        let spared = leading.into_iter().flatten().find(|it| !earlier.contains(it));
+        if let Some(spared) = spared {
+            self.preferred_roles = vec![spared.clone()];
+            self.may_be_new = true;
+        }
+    }
 }
 
 #[derive(Clone, PartialEq)]
@@ -61,6 +83,7 @@ pub(super) fn singles<'s>(
             candidates: vec![all[n].candidate.clone()],
             cell: None,
             threshold: Threshold::above(0.0, min_loss),
+            preferred_roles: Vec::new(),
             may_be_new: false,
             group: Group::of_single(&all[n].candidate, stores.cloned().collect()),
             services,
@@ -82,7 +105,7 @@ fn put_stores_first(suspects: &mut [Suspect<'_>]) {
     }
     for suspect in suspects {
         if let Group::Service(Disruption::Eviction, stores) = &suspect.group {
-            suspect.services.sort_by_key(|it| !stores.contains(it));
+            suspect.preferred_roles.clone_from(stores);
         }
     }
 }
@@ -101,6 +124,7 @@ pub(super) fn pairs<'s>(
             cell: Some(cell),
             threshold: Threshold::above(cell.trial.loss_alone(), min_loss),
             services: diagnosis::services(stage, &screening.rows[&cell.candidates.map(Some)]),
+            preferred_roles: Vec::new(),
             may_be_new: false,
             group: match stage.scenario.manifests.is_given && cell.trial.violations.is_empty() {
                 true => Group::of_pair(halves, min_loss),
@@ -164,21 +188,42 @@ fn drain_of_a_database_is_a_separate_finding() {
     assert!(stateless != Group::of_single(&drains[1], ["db".to_owned()].into()));
 }
 
-#[test]
-fn database_is_the_role_only_if_another_drain_covers_its_neighbours() {
+/// Returns a drain that hits `web` and then `db`, and one that hits only `web`.
+#[cfg(test)]
+fn two_drains() -> [Suspect<'static>; 2] {
     use super::tests::{select, stage};
     let drain =
         &select(&stage("ordinary-day", "", &[]), "drain", "", 1).expect("drains").candidates[0];
-    let mut suspects = [BTreeSet::from(["db".to_owned()]), BTreeSet::new()].map(|stores| Suspect {
+    [BTreeSet::from(["db".to_owned()]), BTreeSet::new()].map(|stores| Suspect {
         candidates: vec![drain.clone()],
         cell: None,
         threshold: Threshold::above(0.0, 10.0),
         services: ["web".to_owned()].into_iter().chain(stores.clone()).collect(),
+        preferred_roles: Vec::new(),
         may_be_new: false,
         group: Group::of_single(drain, stores),
-    });
+    })
+}
+
+#[test]
+fn database_is_the_role_only_if_another_drain_covers_its_neighbours() {
+    let mut suspects = two_drains();
     put_stores_first(&mut suspects[..1]);
-    assert_eq!(suspects[0].services, ["web", "db"]);
+    assert_eq!(suspects[0].roles(), ["web", "db"]);
     put_stores_first(&mut suspects);
-    assert_eq!(suspects[0].services, ["db", "web"]);
+    assert_eq!(suspects[0].roles(), ["db", "web"]);
+}
+
+#[test]
+fn known_weakness_of_a_database_does_not_hide_a_new_one_on_its_node() {
+    for (earlier, may_be_new, role) in
+        [("db", true, "web"), ("web", true, "db"), ("db web", false, "db"), ("", true, "web")]
+    {
+        let mut suspects = two_drains();
+        put_stores_first(&mut suspects);
+        let [mut drain, _] = suspects;
+        drain.compare_services(&Vec::from_iter(earlier.split_whitespace().map(String::from)));
+        assert_eq!(drain.may_be_new, may_be_new, "{earlier}");
+        assert_eq!(drain.roles()[0], role, "{earlier}");
+    }
 }

@@ -52,10 +52,9 @@ impl Base {
         let rows = screening::execute(runner, PHASE, &catalog, keys)?;
         for suspect in suspects {
             let run = &rows[&positions(suspect, &existing)];
-            let known = diagnosis::services(&self.stage, run);
-            let passed = runner.loss(run) < suspect.threshold.limit && run.violations.is_empty();
             suspect.may_be_new =
-                passed || suspect.services.first().is_some_and(|it| !known.contains(it));
+                runner.loss(run) < suspect.threshold.limit && run.violations.is_empty();
+            suspect.compare_services(&diagnosis::services(&self.stage, run));
         }
         Ok(())
     }
