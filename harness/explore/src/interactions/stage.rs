@@ -122,6 +122,14 @@ impl Stage {
         stage
     }
 
+    /// Returns the scenario without candidates. It ends with the window, like every run of the search.
+    ///
+    /// # Errors
+    /// The shortened scenario is invalid.
+    pub fn baseline(&self) -> Result<Arc<Scenario>, String> {
+        Ok(self.load(&Source { text: self.table.to_string(), ..self.source.clone() })?.0)
+    }
+
     /// Returns a stage whose runs install these objects instead of the manifests.
     pub(super) fn with_objects(&self, mut objects: Vec<serde_json::Value>) -> Stage {
         // The objects have their factors filled in, and a scenario with an unused factor is invalid.

@@ -39,6 +39,14 @@ fn pairs(findings: &[Finding]) -> Vec<String> {
 }
 
 #[test]
+fn baseline_ends_with_the_window() {
+    let stage = stage("ordinary-day", "", &[]);
+    let baseline = stage.baseline().expect("a valid scenario");
+    let length = baseline.acts.last().expect("an act").lasts_at_most();
+    assert_eq!(length.as_secs(), stage.time(1) as u64 + TIMING.window);
+}
+
+#[test]
 #[ignore = "slow"]
 fn candidates_are_valid_in_every_kind_of_scenario() {
     let files = ["examples/reddit-2023", "real-programs/redis", "real-programs/postgres"]
@@ -52,6 +60,7 @@ fn candidates_are_valid_in_every_kind_of_scenario() {
             catalog.settings([None, Some(n)]).expect(name);
         }
         stage.four_runs([&all[0], &all[1]]).expect(name);
+        stage.baseline().expect(name);
         for fault in &stage.scenario.commands.faults {
             assert!(all.iter().any(|it| it.kind == fault.name), "{name}: {}", fault.name);
         }

@@ -61,8 +61,9 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         tests_fixes: !args.no_fixes,
         against: gate::earlier(args)?,
     };
-    let (build, progress) =
-        (request::program_hash(), analysis::Bar::of(&scenario, args.analysis.workers.jobs()));
+    let baseline = stage.baseline().map_err(CliError::Usage)?;
+    let progress = analysis::Bar::of(&baseline, args.analysis.workers.jobs());
+    let build = request::program_hash();
     let clock = analysis::Clock::start();
     let found = search(&stage, &selection, &options, &|scenario| {
         let cache = RunCache::open(&directory.join("runs"), scenario, &build);
