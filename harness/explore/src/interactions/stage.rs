@@ -122,7 +122,7 @@ impl Stage {
         stage
     }
 
-    /// Returns the scenario without candidates. It ends with the window, like every run of the search.
+    /// Returns the scenario without candidates. It ends with the window.
     ///
     /// # Errors
     /// The shortened scenario is invalid.
