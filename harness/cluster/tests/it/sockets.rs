@@ -15,13 +15,14 @@ use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 use crate::lines::{call, echo, retry};
 use crate::secs;
 
+/// The port is below the ephemeral range, because the test closure briefly needs the real one.
 async fn backend() -> Result {
     let (_reporter, service) = tonic_health::server::health_reporter();
-    Ok(Server::builder().serve("[::]:50051".parse()?, service).await?)
+    Ok(Server::builder().serve("[::]:5051".parse()?, service).await?)
 }
 
 async fn ask(host: &str) -> Result<String> {
-    let endpoint = Endpoint::try_from(format!("http://{host}:50051"))?.connect_timeout(secs(1));
+    let endpoint = Endpoint::try_from(format!("http://{host}:5051"))?.connect_timeout(secs(1));
     let response =
         HealthClient::new(endpoint.connect().await?).check(HealthCheckRequest::default()).await?;
     Ok(format!("{:?}", response.get_ref().status()))
@@ -283,6 +284,30 @@ fn std_socket_of_the_test_gets_a_repeatable_port_or_a_warning() {
         Ok(TcpStream::connect(address).await?.peer_addr()? == address)
     });
     assert!(run.value && run.warnings()[0].contains("differs between runs"));
+}
+
+#[test]
+fn real_port_that_stays_in_use_gives_an_error_and_a_warning() -> Result {
+    let tcp = std::net::TcpListener::bind("127.0.0.1:0")?;
+    assert_in_use(|| std::net::TcpListener::bind(tcp.local_addr()?));
+
+    let udp = std::net::UdpSocket::bind("127.0.0.1:0")?;
+    assert_in_use(|| std::net::UdpSocket::bind(udp.local_addr()?));
+
+    // Both sockets bind before either listens, as those of parallel runs can.
+    let late = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None)?;
+    late.set_reuse_address(true)?;
+    late.bind(&std::net::SocketAddr::from(([127, 0, 0, 1], 0)).into())?;
+    let _early = std::net::TcpListener::bind(late.local_addr()?.as_socket().unwrap())?;
+    assert_in_use(|| late.listen(1));
+    Ok(())
+}
+
+#[track_caller]
+fn assert_in_use<T>(call: impl Fn() -> std::io::Result<T> + Sync) {
+    let run = sim().run(async |_| Ok(call().err().map(|error| error.kind())));
+    assert_eq!(run.value, Some(ErrorKind::AddrInUse));
+    assert!(run.warnings()[0].contains("in use on the real machine"));
 }
 
 #[test]

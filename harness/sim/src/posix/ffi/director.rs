@@ -19,7 +19,7 @@ use libc::{IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, sockaddr};
 
 use super::last_error;
 use super::sockets::kind;
-use crate::posix::{Result, is_director, is_inside, sockets, with_system};
+use crate::posix::{Result, is_director, is_inside, sockets, unsimulated, with_system};
 use crate::socket_abi::address::decode;
 use crate::state::with_state;
 
@@ -39,9 +39,8 @@ const OPTIONS: [(c_int, &[c_int]); 3] = [
     (IPPROTO_IPV6, &[libc::IPV6_V6ONLY]),
 ];
 
-/// A parallel run can hold the same real port for the moment before it adopts its socket.
-const BIND_ATTEMPTS: u32 = 100;
-const BIND_INTERVAL: Duration = Duration::from_millis(5);
+const PORT_ATTEMPTS: u32 = 100;
+const PORT_INTERVAL: Duration = Duration::from_millis(5);
 
 const RANDOM_PORT: &str = "the test has read the port of a `std::net` socket, which differs between runs; bind \
                            it with `tokio::net`, or in a host";
@@ -83,24 +82,49 @@ fn is_async(fd: RawFd) -> bool {
 }
 
 /// Binds a real socket by calling `real`. Returns `None` if it has adopted the socket instead.
-#[expect(clippy::disallowed_methods, reason = "waits for a real port")]
 pub(super) fn bind(fd: RawFd, address: &[u8], real: impl Fn() -> c_int) -> Option<Result<()>> {
-    let is_random = parse(address).is_some_and(|it| it.port() == 0);
+    let address = parse(address);
+    let is_random = address.is_some_and(|it| it.port() == 0);
     RANDOM_PORTS
         .with_borrow_mut(|it| if is_random { it.insert(fd, false) } else { it.remove(&fd) });
     if is_nonblocking(fd) && adopt(fd).is_some() {
         return None;
     }
-    for _ in 0..BIND_ATTEMPTS {
+    match claim_port(address, real) {
+        // A privileged port, or an address that only the simulated host has.
+        Err(libc::EACCES | libc::EADDRNOTAVAIL) if adopt(fd).is_some() => None,
+        result => Some(result),
+    }
+}
+
+/// Makes a real socket listen by calling `real`.
+///
+/// With `SO_REUSEADDR`, which std sets, two sockets can bind one port, and only `listen` fails.
+pub(super) fn listen(fd: RawFd, real: impl Fn() -> c_int) -> Result<()> {
+    // The override would count this as the test reading its port.
+    claim_port(unsimulated(|| name(fd, libc::getsockname)), real)
+}
+
+/// Retries `real` while the port is in use, because a parallel run holds the same real port until it
+/// adopts its socket.
+#[expect(clippy::disallowed_methods, reason = "waits for a real port")]
+fn claim_port(address: Option<SocketAddr>, real: impl Fn() -> c_int) -> Result<()> {
+    for _ in 0..PORT_ATTEMPTS {
         match (real() < 0).then(last_error) {
-            None => return Some(Ok(())),
-            Some(libc::EADDRINUSE) => std::thread::sleep(BIND_INTERVAL),
-            // A privileged port, or an address that only the simulated host has.
-            Some(libc::EACCES | libc::EADDRNOTAVAIL) if adopt(fd).is_some() => return None,
-            Some(error) => return Some(Err(error)),
+            None => return Ok(()),
+            Some(libc::EADDRINUSE) => std::thread::sleep(PORT_INTERVAL),
+            Some(error) => return Err(error),
         }
     }
-    Some(Err(libc::EADDRINUSE))
+    // The error alone is easily lost in a spawned server task.
+    if let Some(address) = address {
+        let message = format!(
+            "the test's `std::net` socket needs {address}, which is in use on the real machine; \
+             bind it with `tokio::net`, or in a host"
+        );
+        with_system(|system| system.warn(message));
+    }
+    Err(libc::EADDRINUSE)
 }
 
 /// Returns whether it has adopted a socket that is about to connect to `address`.
@@ -183,4 +207,18 @@ fn query(call: impl FnOnce(*mut u8, *mut u32) -> c_int) -> Option<Vec<u8>> {
 
 fn parse(address: &[u8]) -> Option<SocketAddr> {
     decode(address, false).or_else(|_| decode(address, true)).ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fail;
+    use super::*;
+
+    #[test]
+    fn only_a_port_in_use_is_retried() {
+        for (error, expected) in [(libc::EADDRINUSE, Ok(())), (libc::EINVAL, Err(libc::EINVAL))] {
+            let first_error = Cell::new(Some(error));
+            assert_eq!(claim_port(None, || first_error.take().map_or(0, fail)), expected);
+        }
+    }
 }

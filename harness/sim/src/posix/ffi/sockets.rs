@@ -32,7 +32,10 @@ overrides! {
     }
 
     fn listen(fd: c_int, backlog: c_int) -> c_int {
-        is_simulated(fd).then(|| status(call(fd, |table, id| table.listen(id))))
+        if is_simulated(fd) {
+            return Some(status(call(fd, |table, id| table.listen(id))));
+        }
+        is_director().then(|| status(director::listen(fd, || listen::real(fd, backlog))))
     }
 
     fn connect(fd: c_int, address: *const u8, length: u32) -> c_int {
