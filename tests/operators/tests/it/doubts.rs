@@ -47,6 +47,23 @@ fn warning_about_a_deleted_object_says_so_and_an_error_warns_once() {
 }
 
 #[test]
+fn network_policy_gets_a_warning_even_if_it_is_deleted_later() {
+    let [installed, applied] = ["installed", "applied"].map(|name| {
+        let policy = format!(
+            "{{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {{name: {name}}},
+            spec: {{podSelector: {{}}, policyTypes: [Egress]}}}}"
+        );
+        Manifests::parse(name, policy.as_bytes()).expect("valid")
+    });
+    let test = never_ready().0.install_manifests(installed).apply(applied.clone()).delete(applied);
+    let warnings = test.findings().coverage.expect("a search").warnings;
+    for name in ["installed", "applied"] {
+        let expected = format!("the NetworkPolicy default/{name} is not enforced");
+        assert!(warnings.contains(&expected), "{warnings:?}");
+    }
+}
+
+#[test]
 fn state_has_the_kind_of_a_custom_resource() {
     let state = never_ready()
         .0

@@ -193,6 +193,7 @@ async fn direct(
         .chain(stage.host.warnings())
         .chain(stage.injector.cluster().doubt())
         .chain(missing)
+        .chain(unenforced_policies(stage))
         .collect();
     let assertions = stage.host.assertions();
     if stage.case.has(assertions::NAME) {
@@ -221,6 +222,13 @@ async fn direct(
         });
     }
     (run, evidence)
+}
+
+/// Names the cluster's NetworkPolicies, which could block traffic that passes here.
+fn unenforced_policies(stage: &Stage) -> Vec<String> {
+    let mirror = stage.mirror.lock();
+    let policies = mirror.seen_keys().filter_map(|key| key.strip_prefix("networkpolicies/"));
+    policies.map(|name| format!("the NetworkPolicy {name} is not enforced")).collect()
 }
 
 /// Names the resources that were asked for and that the cluster does not serve.

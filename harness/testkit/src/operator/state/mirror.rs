@@ -110,6 +110,11 @@ impl Mirror {
         self.keys.get(&format!("{group}/{object}")).or_else(any).cloned()
     }
 
+    /// Returns the keys of all objects that have existed, including deleted ones.
+    pub fn seen_keys(&self) -> impl Iterator<Item = &String> {
+        self.keys.keys()
+    }
+
     /// Records the state of an outside system.
     pub fn set_outside(&mut self, name: &str, state: Value) {
         if self.objects.outside(name) != Some(&state) {
