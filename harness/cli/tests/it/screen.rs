@@ -37,6 +37,7 @@ fn each_screen_is_short_and_its_commands_work() {
         "{progress}"
     );
     assert!(["prevents it", curve].map(|it| explained.find(it).expect(&explained)).is_sorted());
+    assert!(explained.contains("terms   lost time: "), "{explained}");
     for page in [&run, &replayed, &explained] {
         assert!(page.contains(curve) && page.lines().count() <= 24, "{page}");
     }

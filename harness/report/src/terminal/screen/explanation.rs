@@ -1,10 +1,11 @@
 //! The summary of `explain`: the changes that would have helped, and the tested story.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use super::overview;
 use crate::storyline;
-use crate::terminal::text::{Paint, paint, wrap};
+use crate::terminal::text::{Paint, paint, paragraph, wrap};
 use crate::terminal::verdict::listed;
 use crate::terminal::{explanation, width};
 use harness_explore::counterfactual::but_for::ButFor;
@@ -12,7 +13,7 @@ use harness_explore::counterfactual::{Explanation, Role};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
 use harness_scenario::internal::lists::{distinct, group_by, shorten};
-use harness_scenario::outcome::{StepResult, Violation, command};
+use harness_scenario::outcome::{Severity, StepResult, Violation, command};
 use harness_scenario::{Scenario, escape};
 
 /// The number of table rows.
@@ -47,12 +48,32 @@ pub fn explanation_screen(
     let report = command("report", scenario, &found.settings, found.seed);
     let next = format!("{report} --explanation {} --open", escape::shell(cache));
     let _ = writeln!(page, "{}    {}", paint(Paint::HEAD, "next"), escape::terminal(&next));
+    if let Some(terms) = terms(found) {
+        paragraph(&mut page, &format!("{}   ", paint(Paint::DIM, "terms")), 8, &terms);
+    }
     let _ = writeln!(
         page,
         "{}    --verbose prints every experiment; ✓ marks what they confirm",
         paint(Paint::DIM, "more")
     );
     page + &explanation::replay_line(found)
+}
+
+/// Defines lost time and the severities in the table, if the run had failed requests.
+fn terms(found: &Explanation) -> Option<String> {
+    let table = found.attribution().filter(|it| it.failed > 0)?;
+    let severities = table.changes.iter().map(|row| row.severity).chain([found.severity]);
+    let mut terms = vec!["lost time: the time that journeys spent failing, summed".to_owned()];
+    for severity in BTreeSet::from_iter(severities) {
+        let meaning = match severity {
+            Severity::Degraded => "a journey misses its objective",
+            Severity::Partial => "a critical journey mostly fails for a minute",
+            Severity::Total => "almost every request to the cluster fails for a minute",
+            Severity::Ok | Severity::DataLoss => continue,
+        };
+        terms.push(format!("{}: {meaning}", severity.name()));
+    }
+    Some(terms.join("; "))
 }
 
 /// Renders the changes. Unlike in a [`Table`](crate::terminal::Table), the first column wraps too.
