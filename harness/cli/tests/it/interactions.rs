@@ -121,6 +121,8 @@ fn finding_gets_a_role_and_a_fix_and_the_check_follows_the_manifests() {
 
     let same = search(&folder, &format!("{drains} --against weak --fail-on new"), "same", 0);
     assert_eq!(same["weaknesses"][0]["status"], "still-failing");
+    assert_eq!(same["weaknesses"][0]["loss_before"], finding["loss"]);
+    assert_eq!(same["rechecked"][0]["reason"], "api has no ready pod");
 
     replace(&folder, "fragile-shop.yaml", "replicas: 1", "replicas: 2 # fixed");
     let fixed = search(&folder, &format!("{drains} --against weak --fail-on any"), "fixed", 0);
@@ -189,6 +191,10 @@ fn result_of_an_earlier_release_is_rechecked_but_cannot_show_what_is_new() {
     let check = "interactions healthy.toml --only kill:etcd-1 --confirm 1 --junit xml --against interactions.json";
     let page = folder.output(&format!("{check} --fail-on any"), 1);
     assert!(page.contains("still failing power-loss:etcd-1, then pause:etcd-2"), "{page}");
+    assert!(!page.contains("this result is for"), "{page}");
+    folder.write("other.toml", &folder.read("healthy.toml"));
+    let other = folder.output(&check.replace("healthy.toml", "other.toml"), 0);
+    assert!(other.contains("this result is for `healthy`, not `other`"), "{other}");
     assert!(folder.output(&format!("{check} --fail-on new"), 2).contains("embeds no manifests"));
     assert!(folder.read("xml").contains(r#"errors="1""#));
     assert!(folder.output(&format!("{check} --skip kill"), 2).contains("no candidate is selected"));

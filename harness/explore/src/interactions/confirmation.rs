@@ -163,8 +163,10 @@ impl Confirmation<'_, '_> {
             loss: sample.loss(),
         };
         let mechanism = pair.and_then(|it| it.mechanism.as_ref());
+        let comparison = self.base.map(|it| it.compare(self.runner, &case, &sample)).transpose()?;
         Ok(Weakness {
-            status: self.base.map(|it| it.status(self.runner, &case, &sample)).transpose()?,
+            status: comparison.as_ref().map(|it| it.status),
+            loss_before: comparison.and_then(|it| it.loss_before),
             case,
             severity: own.severity,
             losses: sample.fresh_losses().to_vec(),

@@ -63,6 +63,8 @@ pub struct Weakness {
     pub fix: Option<Fix>,
     /// How it compares with the earlier manifests, if they are known.
     pub status: Option<Status>,
+    /// Its mean loss on the earlier manifests, if it ran on them.
+    pub loss_before: Option<f64>,
     /// The path for its scenario file.
     pub file: PathBuf,
     /// The command that replays it.

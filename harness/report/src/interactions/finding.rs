@@ -34,7 +34,15 @@ pub fn impact(weakness: &Weakness) -> String {
         _ => format!(", {} separately", seconds(case.threshold.loss_alone)),
     };
     let seeds = counted(weakness.losses.len(), "fresh seed");
-    format!("{} lost{alone} ({} of {seeds})", seconds(case.loss), weakness.confirmed_seeds)
+    let confirmed = weakness.confirmed_seeds;
+    format!("{} lost{alone} ({confirmed} of {seeds}){}", seconds(case.loss), loss_before(weakness))
+}
+
+/// Returns a clause with the loss on the earlier manifests, or nothing if that is unknown.
+pub fn loss_before(weakness: &Weakness) -> String {
+    let clause =
+        weakness.loss_before.map(|it| format!("; {} on the earlier manifests", seconds(it)));
+    clause.unwrap_or_default()
 }
 
 /// Returns a finding's cause, the faults that resemble it, and its fix.
@@ -65,7 +73,10 @@ fn fix_rows(fix: &Fix, before: f64) -> Vec<Row> {
     };
     if fix.verdict != FixVerdict::Fixed && !fix.stateful.is_empty() {
         let names = list(fix.stateful.clone());
-        let text = format!("{names}: one replica with its own data, so no second one was tried");
+        let text = format!(
+            "{names}: one replica with its own data, so no edit adds a replica there; consider \
+             replication with failover"
+        );
         rows.push(Row { label: "note", text });
     }
     rows

@@ -62,8 +62,9 @@ fn brief(all: &[Weakness], weakness: &Weakness, rank: usize) -> String {
         (None, Some(fix)) => format!("; {}", finding::brief_fix(fix)),
         (None, None) => String::new(),
     };
+    let loss = wording::seconds(weakness.case.loss);
     let line =
-        format!("{}: {} lost{remark}", title(weakness), wording::seconds(weakness.case.loss));
+        format!("{}: {loss} lost{}{remark}", title(weakness), finding::loss_before(weakness));
     paragraph(&mut text, &format!("{rank:<2} "), 3, &line);
     text
 }
@@ -83,7 +84,12 @@ fn foot(found: &Interactions) -> String {
     // The report has the other limits.
     let urgent = ["not reported", "inconclusive", "violations"];
     rows.extend(wording::gaps(found).into_iter().filter(|(label, _)| urgent.contains(label)));
-    rows.extend(found.all_fixes.iter().map(|it| ("fixes", it.display().to_string())));
+    if let Some(directory) = &found.all_fixes {
+        rows.push(("fixes", directory.display().to_string()));
+        if !directory.ends_with("all") {
+            rows.push(("note", "fixes/all keeps the fixes of an earlier search".to_owned()));
+        }
+    }
     let mut text = String::new();
     for (label, line) in rows {
         paragraph(
@@ -93,10 +99,11 @@ fn foot(found: &Interactions) -> String {
             &line,
         );
     }
-    if let Some(first) = found.weaknesses.first() {
+    let urgent = found.weaknesses.iter().position(|it| it.status == Some(Status::New)).unwrap_or(0);
+    if let Some(weakness) = found.weaknesses.get(urgent) {
         let mut replay = String::new();
-        command(&mut replay, LABEL_WIDTH, &first.replay);
-        text += &paint(Paint::DIM, &format!("{:LABEL_WIDTH$}", "replay 1"));
+        command(&mut replay, LABEL_WIDTH, &weakness.replay);
+        text += &paint(Paint::DIM, &format!("{:LABEL_WIDTH$}", format!("replay {}", urgent + 1)));
         text += replay.trim_start();
     }
     text
@@ -157,6 +164,34 @@ fn many_findings_fit_one_screen_and_a_new_one_keeps_its_details() {
         page.contains("14 mesh-restart: 80 s lost\n15 [new] mesh-restart\n   impact"),
         "{page}"
     );
+}
+
+#[test]
+fn check_shows_earlier_losses_and_replays_the_new_finding() {
+    use harness_explore::fixtures::interactions::{loss, search};
+
+    let mut found = search(loss, |it| it.budget = Some(0)).expect("a result");
+    found.weaknesses[0].loss_before = Some(19.0);
+    found.weaknesses[1].status = Some(Status::New);
+    let page = anstream::adapter::strip_str(&terminal(&found)).to_string();
+    assert!(
+        page.contains("80 s lost (3 of 3 fresh seeds); 19 s on the earlier manifests"),
+        "{page}"
+    );
+    assert!(page.contains("\nreplay 2 "), "{page}");
+    let line = brief(&found.weaknesses, &found.weaknesses[0], 1);
+    assert_eq!(line, "1  mesh-restart: 80 s lost; 19 s on the earlier manifests\n");
+}
+
+#[test]
+fn numbered_fix_directory_gets_a_note() {
+    use harness_explore::fixtures::interactions::{loss, search};
+
+    let mut found = search(loss, |it| it.budget = Some(0)).expect("a result");
+    for (directory, has_note) in [("fixes/all", false), ("fixes/all-2", true)] {
+        found.all_fixes = Some(directory.into());
+        assert_eq!(foot(&found).contains("an earlier search"), has_note, "{directory}");
+    }
 }
 
 #[test]

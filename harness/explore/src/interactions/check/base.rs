@@ -21,6 +21,13 @@ pub(in crate::interactions) struct Base {
     candidates: Vec<Candidate>,
 }
 
+/// How a finding compares with the earlier manifests.
+pub(in crate::interactions) struct Comparison {
+    pub status: Status,
+    /// Absent if they have no target for one of its faults.
+    pub loss_before: Option<f64>,
+}
+
 impl Base {
     /// Returns `None` if the result embeds no scenario.
     pub fn of(earlier: &Earlier, current: &Stage) -> Result<Option<Self>, SearchError> {
@@ -60,15 +67,15 @@ impl Base {
     }
 
     /// Returns whether a confirmed finding, whose runs are `now`, is new or still failing.
-    pub fn status(
+    pub fn compare(
         &self,
         runner: &Runner<'_, '_>,
         case: &Case,
         now: &Sample,
-    ) -> Result<Status, SearchError> {
+    ) -> Result<Comparison, SearchError> {
         let candidates = self.existing(&case.faults);
         if candidates.is_empty() {
-            return Ok(Status::New);
+            return Ok(Comparison { status: Status::New, loss_before: None });
         }
         let experiment =
             Experiment { stage: &self.stage, candidates: &candidates, threshold: case.threshold };
@@ -77,7 +84,9 @@ impl Base {
         let has_grown = now.loss() - before.loss() >= runner.options.min_excess / 2.0;
         let is_new =
             has_grown && !before.mostly_fails() || now.has_violation() && !before.has_violation();
-        Ok(if is_new { Status::New } else { Status::StillFailing })
+        let status = if is_new { Status::New } else { Status::StillFailing };
+        let loss_before = (candidates.len() == case.faults.len()).then(|| before.loss());
+        Ok(Comparison { status, loss_before })
     }
 }
 

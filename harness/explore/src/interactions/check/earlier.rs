@@ -21,12 +21,15 @@ pub struct Input {
 /// An earlier result.
 #[derive(Clone, Debug)]
 pub struct Earlier {
+    /// The name of the scenario that was searched.
+    pub scenario: Option<String>,
     pub(in crate::interactions) cases: Vec<Case>,
     pub(super) input: Option<Input>,
 }
 
 #[derive(Deserialize)]
 struct Stored {
+    scenario: Option<String>,
     findings: Vec<StoredPair>,
     min_excess: f64,
     #[serde(flatten)]
@@ -80,7 +83,7 @@ impl Earlier {
         }
         match cases.iter().find(|it| !(1..=2).contains(&it.faults.len()) || !it.timing.is_valid()) {
             Some(case) => Err(format!("`{}` has invalid `faults`, `gap` or `window`", case.title)),
-            None => Ok(Earlier { cases, input: stored.input }),
+            None => Ok(Earlier { scenario: stored.scenario, cases, input: stored.input }),
         }
     }
 

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Status, resolve};
-use crate::interactions::candidates;
 use crate::interactions::runner::{Experiment, Runner, Sample};
 use crate::interactions::search::SearchError;
 use crate::interactions::stage::Stage;
 use crate::interactions::weakness::Case;
+use crate::interactions::{candidates, diagnosis};
 
 /// An earlier finding, and what it does now.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct Recheck {
     pub status: Status,
     /// Its loss on the current manifests, if it ran.
     pub loss_now: Option<f64>,
-    /// Why it has this status, unless the loss shows that.
+    /// Why it has this status, or what still fails.
     pub reason: Option<String>,
 }
 
@@ -43,8 +43,7 @@ pub(in crate::interactions) fn rerun(
         runner.finish(experiment, &mut sample)?;
     }
     let (status, reason) = if sample.ever_fails() {
-        let is_rare = sample.loss() < case.threshold.limit;
-        (Status::StillFailing, is_rare.then(|| "at least one seed still fails".to_owned()))
+        (Status::StillFailing, remaining_failure(&sample, case))
     } else if let Some(why) = sample.inconclusive() {
         (Status::Inconclusive, Some(why.clone()))
     } else if sample.blocked.is_some() {
@@ -55,6 +54,17 @@ pub(in crate::interactions) fn rerun(
         (Status::CannotRun, Some("its steps have no effect".to_owned()))
     };
     Ok(Recheck { status, reason, loss_now: Some(sample.loss()), ..not_run })
+}
+
+/// Describes the worst run. An edit moves pods, so it can fail for another reason than the finding did.
+fn remaining_failure(sample: &Sample, case: &Case) -> Option<String> {
+    let mut parts = Vec::new();
+    if sample.loss() < case.threshold.limit {
+        parts.push("at least one seed still fails".to_owned());
+    }
+    let worst = sample.runs.iter().max_by(|a, b| a.lost_seconds().total_cmp(&b.lost_seconds()))?;
+    parts.extend(diagnosis::describe(worst).into_iter().next());
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 fn has_effect(stage: &Stage, sample: &Sample) -> bool {

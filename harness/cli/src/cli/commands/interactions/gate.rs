@@ -8,6 +8,7 @@ use harness_report::terminal::counted;
 use super::args::InteractionsArgs;
 use crate::cli::commands::junit::{self, Case, xml};
 use crate::cli::error::CliError;
+use crate::cli::output;
 
 const SUITE: &str = "anatomy interactions";
 
@@ -37,8 +38,8 @@ impl FailOn {
     }
 }
 
-/// Reads the result that `--against` names.
-pub fn earlier(args: &InteractionsArgs) -> Result<Option<Earlier>, CliError> {
+/// Reads the result that `--against` names, for a search of `scenario`.
+pub fn earlier(args: &InteractionsArgs, scenario: &str) -> Result<Option<Earlier>, CliError> {
     let Some(path) = &args.against else { return Ok(None) };
     let invalid = |why: String| CliError::Usage(format!("--against {}: {why}", path.display()));
     let text = harness_scenario::read_text(path).map_err(|it| invalid(it.to_string()))?;
@@ -46,6 +47,12 @@ pub fn earlier(args: &InteractionsArgs) -> Result<Option<Earlier>, CliError> {
     if args.fail_on == Some(FailOn::New) && !earlier.has_scenario() {
         let why = "this result embeds no manifests, which --fail-on new needs; repeat that search";
         return Err(invalid(why.to_owned()));
+    }
+    // The file may only have been renamed, so this is not an error.
+    if let Some(other) = earlier.scenario.as_ref().filter(|it| *it != scenario) {
+        let text =
+            format!("--against {}: this result is for `{other}`, not `{scenario}`", path.display());
+        output::print_labelled("warning", &text);
     }
     Ok(Some(earlier))
 }

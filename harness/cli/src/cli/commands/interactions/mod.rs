@@ -59,7 +59,7 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         min_excess: args.min_excess.as_secs_f64(),
         directory: directory.join("pairs"),
         tests_fixes: !args.no_fixes,
-        against: gate::earlier(args)?,
+        against: gate::earlier(args, &scenario.name)?,
     };
     let baseline = stage.baseline().map_err(CliError::Usage)?;
     let progress = analysis::Bar::of(&baseline, args.analysis.workers.jobs());
