@@ -121,7 +121,7 @@ impl Oracle {
             && let Some(mut found) = failover::find(after, &self.fresh, &tolerance, &loss)
         {
             let traces = Traces::new([after, &self.fresh], &tolerance);
-            found.differences.retain(|it| !traces.has(it) && !history::is_record(it));
+            found.differences.retain(|it| !traces.is_history(it));
             differences = std::cmp::min_by_key(differences, found.differences, Vec::len);
         }
         if differences.iter().any(Difference::is_of_notes) {
@@ -212,6 +212,34 @@ fn note_is_history_unless_it_follows_the_input_or_reports_harm() {
             Vec::from_iter(found.iter().filter_map(Difference::place)),
             Vec::from_iter(wrong)
         );
+    }
+}
+
+#[test]
+fn error_message_that_outlasts_a_change_is_a_difference() {
+    use serde_json::json;
+
+    use crate::operator::compare::end_state::tests::state;
+    let of =
+        |status: Value| state([("example.com/as/d/a".to_owned(), json!({ "status": status }))]);
+    let ready = |message: &str| json!({ "conditions": [{ "type": "Ready", "status": "True", "message": message }] });
+    let refused = "dial tcp 10.0.0.7:8000: connect: connection refused";
+    for (fresh, after, is_finding) in [
+        (json!({ "message": "serving" }), json!({ "message": refused }), true),
+        (json!({ "message": "" }), json!({ "message": "Error: bad gateway" }), true),
+        (json!({ "a": 1 }), json!({ "a": 1, "detail": "Failed to reload" }), true),
+        (json!({ "db": { "note": "ok" } }), json!({ "db": { "note": "backup timed out" } }), true),
+        (ready("serving"), ready(refused), true),
+        (ready("created"), ready("updated with 0 errors"), false),
+        (json!({ "message": "created" }), json!({ "message": "timeout set to 5s" }), false),
+        (json!({ "message": "unable to ping a" }), json!({ "message": "unable to ping b" }), false),
+        (json!({ "lastMessage": "ok" }), json!({ "lastMessage": refused }), false),
+        (json!({ "steps": ["create"] }), json!({ "steps": ["create", refused] }), false),
+    ] {
+        let fresh = of(fresh);
+        let oracle = Oracle::new(fresh.clone(), Tolerance::default(), &[]);
+        let found = oracle.differences(&fresh, &of(after.clone()));
+        assert_eq!(!found.is_empty(), is_finding, "{after}");
     }
 }
 

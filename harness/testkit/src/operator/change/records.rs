@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::operator::compare::end_state::{Difference, Kind};
+use crate::operator::compare::history::is_new_error;
 use crate::operator::state::fields::{mentions, text, words};
 use crate::operator::state::objects::without_group;
 
@@ -103,7 +104,7 @@ pub(super) fn is_by_controller(difference: &Difference, objects: &[&Value]) -> b
 /// Returns whether a difference is an annotation or a status that reports nothing lost, unfinished or worse.
 pub(super) fn is_note(difference: &Difference) -> bool {
     let Kind::Field { place, actual, expected } = &difference.kind else { return false };
-    if actual.is_empty() || difference.is_unhealthy() {
+    if actual.is_empty() || difference.is_unhealthy() || is_new_error(difference) {
         return false;
     }
     if !place.starts_with("/status/") {

@@ -21,6 +21,21 @@ const PAST: [&str; 7] = ["last", "previous", "prior", "history", "initial", "ori
 /// Words with which such a field still has to follow the input, as in `lastAppliedSpec`.
 const PRESENT: [&str; 6] = ["applied", "handled", "observed", "known", "reconciled", "synced"];
 const FINISHED: [&str; 4] = ["Succeeded", "Successful", "Complete", "Completed"];
+/// Phrases that mark a message as an error. Single words would also match "0 errors" or "timeout set to 5s".
+const ERROR_PHRASES: [&str; 12] = [
+    "error:",
+    "failed:",
+    "failed to ",
+    "unable to ",
+    "could not ",
+    "connection refused",
+    "connection reset",
+    "no such host",
+    "i/o timeout",
+    "timed out",
+    "deadline exceeded",
+    "is forbidden",
+];
 
 /// Returns how a cluster that was changed differs from a fresh one with the same input, apart from traces.
 pub(crate) fn differences(
@@ -30,8 +45,24 @@ pub(crate) fn differences(
 ) -> Vec<Difference> {
     let (traces, mut all) =
         (Traces::new([changed, fresh], tolerance), changed.differences(fresh, tolerance));
-    all.retain(|it| !traces.has(it) && !is_record(it));
+    all.retain(|it| !traces.is_history(it));
     all
+}
+
+/// Returns whether the status of a custom resource has an error message where the expected status has none.
+pub(crate) fn is_new_error(difference: &Difference) -> bool {
+    let Kind::Field { place, actual, expected } = &difference.kind else { return false };
+    let is_custom = difference.group != without_group(&difference.group);
+    // Several messages in one place are a log, which keeps errors that have ended.
+    is_custom
+        && place.starts_with("/status/")
+        && matches!(&actual[..], [message] if is_error_message(message))
+        && !expected.iter().any(is_error_message)
+}
+
+fn is_error_message(value: &Value) -> bool {
+    let message = value.as_str().unwrap_or_default().to_lowercase();
+    ERROR_PHRASES.iter().any(|phrase| message.contains(phrase))
 }
 
 /// Returns whether a field records an earlier event or decision. A lost write can look the same.
@@ -103,6 +134,11 @@ impl<'a> Traces<'a> {
             && actual.iter().chain(expected).all(|it| integer(it).is_some());
         // With the strategy OnDelete, a StatefulSet never advances its current revision.
         is_revision || (group.starts_with("statefulsets/") && place.starts_with("/status/current"))
+    }
+
+    /// Returns whether a difference only shows that the first state had earlier inputs.
+    pub fn is_history(&self, difference: &Difference) -> bool {
+        is_record(difference) || (self.has(difference) && !is_new_error(difference))
     }
 
     /// Returns whether a condition is equally healthy in both states, and only gives another reason or message.
