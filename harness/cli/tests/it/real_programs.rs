@@ -220,7 +220,7 @@ fn set_without_a_last_read_is_named_by_the_verdict_the_report_and_the_search() {
     assert!(page(&["run", &scenario, "--verbose"]).contains("─ inconclusive no read of the set"));
     let search = page(&["fuzz", &scenario, "--seeds", "1", "--cache", &cache]);
     assert!(search.contains("seed 0: no read of the set has succeeded"), "{search}");
-    assert!(search.contains("inconclusive schedules: 1 of 1"), "{search}");
+    assert!(search.contains("schedules: unknown inconclusive schedules: 1 of 1"), "{search}");
     let sweep = anatomy(&["sweep", &scenario, "--seeds", "0..1", "--out", &folder.path("rows")]);
     assert!(String::from_utf8_lossy(&sweep.stderr).contains("seed 0 is inconclusive"), "{sweep:?}");
     page(&["report", &scenario, "-o", &html]);

@@ -70,7 +70,12 @@ fn counts(scenario: &Scenario, results: &[SavedFinding], counted: &str) -> Strin
         );
     }
     if !random.is_empty() {
-        let share = wilson(failing(&random) as u64, random.len() as u64);
+        // An inconclusive schedule is no evidence that the system passes.
+        let decided = random.iter().filter(|it| it.found.is_some() || it.inconclusive.is_empty());
+        let share = match decided.count() {
+            0 => "unknown".to_owned(),
+            count => wilson(failing(&random) as u64, count as u64).to_string(),
+        };
         let _ = writeln!(page, "{name}: {counted}: {share}");
         let seeds = seeds(&Vec::from_iter(random.iter().map(|it| it.seed)));
         evidence = format!("seeds {seeds}; 95 % interval. ");
