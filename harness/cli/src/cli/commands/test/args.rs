@@ -168,7 +168,7 @@ pub struct TestArgs {
     /// workload]
     #[arg(long, value_name = "NAME", help_heading = FINDINGS)]
     name: Option<String>,
-    /// Print the objects that the baseline or the replayed run wrote, as they end
+    /// Print the end state of the objects that the baseline or the replayed run wrote
     #[arg(long, help_heading = FINDINGS)]
     pub show_state: bool,
     /// List unused permissions, requests without a fault, uncompared fields, refused and skipped
