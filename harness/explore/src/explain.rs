@@ -13,9 +13,10 @@ use crate::counterfactual::removal::{planned, removable_steps};
 use crate::counterfactual::step_order::order;
 use crate::counterfactual::violations::explain_violations;
 use crate::counterfactual::windows::windows;
-use crate::experiments::{Retests, attribute};
+use crate::experiments::{Attributed, Retests, attribute};
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs};
 use harness_analysis::stats::Verdict;
+use harness_scenario::internal::causes::Graph;
 use harness_scenario::outcome::{Severity, StepOutcome};
 use harness_scenario::{Scenario, Settings};
 
@@ -120,8 +121,9 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
     let retests = Retests::run(runs, &base, &found)?;
     retests.mark_undecided(&mut found);
     found.assign_roles(runs.scenario());
-    found.story = attribute(runs, &base, &found, &retests)?;
-    found.latent_conditions = latent_conditions(runs, &base, &found)?;
+    let Attributed { graph, story } = attribute(runs, &base, &found, &retests)?;
+    found.story = story;
+    found.latent_conditions = latent_conditions(runs, &base, &found, &graph)?;
     Ok(Explanation { skipped: runs.skipped(), stats: runs.stats(), ..found })
 }
 
@@ -135,6 +137,7 @@ fn latent_conditions(
     runs: &Runs,
     base: &RunSummary,
     found: &Explanation,
+    graph: &Graph,
 ) -> Result<Vec<LatentCondition>, String> {
     let scenario = runs.scenario();
     let removal = |step: &StepOutcome| -> Result<Option<Removal>, String> {
@@ -145,5 +148,5 @@ fn latent_conditions(
     };
     let removals: Vec<Option<Removal>> =
         base.steps.iter().map(removal).collect::<Result<_, _>>()?;
-    Ok(tested_latent_conditions(scenario, base, &removals))
+    Ok(tested_latent_conditions(scenario, base, graph, &removals))
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::wording::Basis;
+pub use harness_scenario::internal::causes::NodeKind as LineKind;
 
 /// A step, a state or a remark.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,25 +32,6 @@ pub struct Line {
     /// Whether the state is part of a feedback loop.
     #[serde(default)]
     pub in_loop: bool,
-}
-
-/// What a line is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum LineKind {
-    /// A failed check.
-    Violation,
-    /// A step that a record or an experiment links to the failure.
-    Step,
-    /// A recorded state.
-    State,
-    /// The end of a state or of the outage.
-    End,
-    /// A step that was in force, and that nothing links to the failure.
-    InForce,
-    /// Any other remark.
-    Note,
 }
 
 impl Line {

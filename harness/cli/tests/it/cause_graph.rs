@@ -59,6 +59,17 @@ fn patch_can_be_a_latent_condition() {
 
 #[test]
 #[ignore = "slow"]
+fn report_shows_a_patch_as_latent_without_an_explanation() {
+    let folder = Folder::new("untested-latent-patch");
+    let (page, text) = (folder.path("report.html"), folder.path("report.md"));
+    succeed(&["report", &scenario("latent-by-patch"), "-o", &page, "--markdown", &text]);
+    let text = std::fs::read_to_string(text).expect("a report");
+    let latent = Vec::from_iter(text.lines().filter(|it| it.contains("Latent for")));
+    assert!(matches!(latent[..], [only] if only.contains("(untested): audit-team")), "{text}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn delayed_restart_is_no_further_kill() {
     let (page, _) = explained("kill-lasts-until-the-restart");
     let (_, tail) = page.split_once("outlasts").expect(&page);

@@ -1,12 +1,7 @@
-//! The cause graph of a run. The screen, the sentences, the JSON and the HTML report are its views.
+//! Compares the recorded states of runs, which is how experiments test the edges of the cause graph.
 //!
-//! * `graph`: steps and states, their edges, and their one order
-//! * `recorded`: builds the graph from what a single run recorded
-//! * `chain`: finds the timeline entries of steps
-//! * `amount`, `mechanism`: compare states between two runs, and between four
+//! * `amount`: between two runs
+//! * `mechanism`: between four
 
 pub(crate) mod amount;
-pub(crate) mod chain;
-pub(crate) mod graph;
 pub(crate) mod mechanism;
-pub(crate) mod recorded;

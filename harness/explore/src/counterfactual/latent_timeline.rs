@@ -4,9 +4,11 @@
 //! begins, and users see no symptom in that time. In a run without failures it must last until the
 //! end. A step is none if the run without it is no better.
 //!
-//! The timeline alone shows an order of events. An event counts as a tested effect of a step only if
-//! the run without that step alone lacks it. [`super::latent_kind`] assigns timeline entries to
-//! conditions.
+//! The conditions are a view of the cause graph: any linked step that leaves a state can be latent,
+//! and nothing that an experiment has refuted. [`super::latent_kind`] adds the faults and defects that
+//! no failure is linked to, and knows which timeline entries reveal and end them.
+//!
+//! An event counts as a tested effect of a step only if the run without that step alone lacks it.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,7 @@ use super::latent_kind::LatentKind;
 use super::role::Role;
 pub use crate::former_paths::in_latent_timeline::*;
 use crate::runs::RunSummary;
+use harness_scenario::internal::causes::{Graph, Records, recorded};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_FAILS};
 use harness_scenario::outcome::{
@@ -118,10 +121,13 @@ impl Failures {
 
 /// Returns the untested latent conditions of a run, in the order of their start.
 pub fn untested_latent_conditions(scenario: &Scenario, outcome: &Outcome) -> Vec<LatentCondition> {
-    let (timeline, steps) = (&outcome.timeline, &outcome.steps);
+    let outages = outcome.outages_or_degradation(scenario);
+    let records = Records::of(outcome, &outages);
+    let graph = recorded::graph(scenario, &outcome.settings, records);
     let until = outcome.acts.last().map_or(0.0, |act| act.end);
     let failures = Failures::of(&outcome.reached, outcome.outage());
-    Run { scenario, timeline, steps, until, removals: &[], states: &[] }.latent(&failures)
+    let (timeline, steps) = (&outcome.timeline, &outcome.steps);
+    Run { scenario, timeline, steps, until, removals: &[] }.latent(&graph, records, &failures)
 }
 
 /// Returns the conditions of a run that ended at `until`, latent or not, in the order of their
@@ -143,22 +149,23 @@ pub fn lasting_entries<'t>(
     steps: &[StepOutcome],
     until: f64,
 ) -> Vec<(&'t TimelineEntry, LatentCondition)> {
-    let run = Run { scenario, timeline, steps, until, removals: &[], states: &[] };
+    let run = Run { scenario, timeline, steps, until, removals: &[] };
     let all = timeline.iter().enumerate().filter_map(|(n, entry)| Some((entry, run.track(n)?)));
     all.filter(|(_, it)| it.revealed.is_some() || it.ended.is_none() || it.noticed.is_some())
         .collect()
 }
 
-/// As [`untested_latent_conditions`], with the run without each of the steps of `base`.
+/// As [`untested_latent_conditions`], with the tested graph and the run without each step of `base`.
 pub(crate) fn tested_latent_conditions(
     scenario: &Scenario,
     base: &RunSummary,
+    graph: &Graph,
     removals: &[Option<Removal>],
 ) -> Vec<LatentCondition> {
     let (timeline, steps) = (&base.timeline, &base.steps);
     let failures = Failures::of(&base.reached, base.outage);
-    let states = base.states.as_deref().unwrap_or_default();
-    Run { scenario, timeline, steps, until: base.ended(), removals, states }.latent(&failures)
+    let run = Run { scenario, timeline, steps, until: base.ended(), removals };
+    run.latent(graph, base.records(), &failures)
 }
 
 struct Run<'a> {
@@ -168,23 +175,36 @@ struct Run<'a> {
     until: f64,
     /// By the index of the step.
     removals: &'a [Option<Removal>],
-    states: &'a [State],
 }
 
 impl Run<'_> {
-    fn conditions(&self) -> Vec<LatentCondition> {
-        (0..self.timeline.len())
-            .filter_map(|n| self.track(n).or_else(|| self.of_cause(n)))
-            .collect()
+    /// Returns the conditions in order of time, and a cause before its simultaneous effect.
+    fn conditions(&self, graph: &Graph, records: Records) -> Vec<LatentCondition> {
+        let (linked, refuted) = (graph.entries(records), graph.refuted_entries(records));
+        let mut found = Vec::new();
+        for n in (0..self.timeline.len()).filter(|n| !refuted.contains(n)) {
+            let link = linked.iter().find(|it| it.entry == n);
+            // The graph has only the two largest outages, and no states if a check failed.
+            let is_cause = link.is_some() || self.removal(n).is_some_and(|it| it.role.is_cause());
+            let states = records.states.filter(|_| is_cause);
+            let condition = self.track(n).or_else(|| self.of_states(n, states?));
+            found.extend(condition.map(|it| (it, link.map_or(0, |it| it.rank))));
+        }
+        found.sort_by(|one, other| one.0.since.total_cmp(&other.0.since).then(one.1.cmp(&other.1)));
+        found.into_iter().map(|it| it.0).collect()
     }
 
-    /// Returns the condition of any tested cause that leaves a recorded state, whatever its action.
-    fn of_cause(&self, n: usize) -> Option<LatentCondition> {
+    /// Returns the run without the step of entry `n`.
+    fn removal(&self, n: usize) -> Option<&Removal> {
+        self.removals.get(self.timeline[n].step?)?.as_ref()
+    }
+
+    /// Returns the condition of a step that leaves a recorded state, whatever its action.
+    fn of_states(&self, n: usize, states: &[State]) -> Option<LatentCondition> {
         let entry = &self.timeline[n];
         entry.announced_step(self.scenario, self.steps)?;
-        let step = entry.step?;
-        let removal = self.removals.get(step)?.as_ref().filter(|it| it.role.is_cause())?;
-        let own = self.states.iter().filter(|it| it.references.contains(&Reference::Step(step)));
+        let step = Reference::Step(entry.step?);
+        let own = states.iter().filter(|it| it.references.contains(&step));
         // Deleted pods stay deleted, but their replacements end the condition.
         let lasting =
             own.filter(|it| !matches!(it.kind, StateKind::InForce | StateKind::PodsDeleted));
@@ -195,7 +215,7 @@ impl Run<'_> {
             on: entry.actor.clone(),
             since: entry.at,
             first_symptom: None,
-            role: Some(removal.role),
+            role: self.removal(n).map(|it| it.role),
             tested: effect.is_some(),
             revealed: effect.map(|it| (it.at, it.text.clone())),
             noticed: None,
@@ -205,13 +225,12 @@ impl Run<'_> {
 
     /// Returns the first symptom that the run without the cause in entry `n` lacks.
     fn prevented_symptom(&self, n: usize) -> Option<&TimelineEntry> {
-        let removal =
-            self.removals.get(self.timeline[n].step?)?.as_ref().filter(|it| it.role.is_cause())?;
+        let removal = self.removal(n).filter(|it| it.role.is_cause())?;
         self.timeline[n..].iter().find(|it| is_symptom(it) && removal.prevents(it))
     }
 
     /// Returns the conditions that meet the definition of this module.
-    fn latent(&self, failures: &Failures) -> Vec<LatentCondition> {
+    fn latent(&self, graph: &Graph, records: Records, failures: &Failures) -> Vec<LatentCondition> {
         let began = failures.began.unwrap_or(self.until);
         // A request that gets no answer is logged only after the patience.
         let shortest = LATENT_MIN + self.scenario.workload.patience.as_secs_f64();
@@ -227,14 +246,14 @@ impl Run<'_> {
                 && !matches!(one.role, Some(Role::Unchanged | Role::Worsens));
             is_latent.then_some(LatentCondition { first_symptom, ..one })
         };
-        self.conditions().into_iter().filter_map(if_latent).collect()
+        self.conditions(graph, records).into_iter().filter_map(if_latent).collect()
     }
 
     /// Follows the condition that entry `n` starts, if any.
     fn track(&self, n: usize) -> Option<LatentCondition> {
         let entry = &self.timeline[n];
         let kind = LatentKind::from_entry(entry, entry.announced_step(self.scenario, self.steps))?;
-        let removal = entry.step.and_then(|step| self.removals.get(step)?.as_ref());
+        let removal = self.removal(n);
         let expires = kind.duration().map(|duration| entry.at + duration.as_secs_f64());
         let expires = expires.filter(|end| *end <= self.until);
         let mut ended = expires.map(|end| (end, EXPIRED.to_owned()));

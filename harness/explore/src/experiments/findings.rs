@@ -7,11 +7,10 @@ use std::collections::BTreeMap;
 use super::Experiments;
 use super::failure::{Failure, TestedStep, shrinks_in};
 use crate::causes::amount::Amount;
-use crate::causes::graph::{Evidence, Graph};
-use crate::causes::{chain, recorded};
 use crate::runs::RunSummary;
 use crate::story::{Line, LineKind, timeline};
 use crate::wording::Basis;
+use harness_scenario::internal::causes::{Evidence, Graph, recorded};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Link, State, StateClass, StateKind};
 
@@ -20,7 +19,7 @@ const ADDED_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Findings {
-    graph: Graph,
+    pub graph: Graph,
     /// What follows the text of a node.
     remarks: BTreeMap<usize, String>,
     notes: Vec<String>,
@@ -29,7 +28,7 @@ pub(super) struct Findings {
 impl Findings {
     /// Starts from the recorded graph, without the refuted steps and the states that belong to them.
     pub fn new(on: &Experiments) -> Result<Self, String> {
-        let mut graph = recorded::graph(&on.scenario, on.base);
+        let mut graph = on.base.graph(&on.scenario);
         for node in 0..graph.nodes.len() {
             let kind = graph.nodes[node].kind;
             let Some(step) = graph.nodes[node].link.step else { continue };
@@ -73,7 +72,8 @@ impl Findings {
     }
 
     fn confirm_step(&mut self, on: &Experiments, step: usize) -> Option<usize> {
-        let link = chain::link_of(on.base, chain::announcement(on.base, step)?);
+        let run = on.base.records();
+        let link = run.link(run.announcement(step)?);
         let node = self.graph.step(step).unwrap_or_else(|| self.graph.add(LineKind::Step, link));
         self.graph.nodes[node].evidence = Evidence::Confirmed;
         Some(node)
@@ -216,11 +216,11 @@ impl Findings {
     }
 
     /// Returns the timeline, followed by the notes.
-    pub fn into_lines(self, on: &Experiments) -> Vec<Line> {
+    pub fn lines(&self, on: &Experiments) -> Vec<Line> {
         let mut lines = timeline::of_graph(&on.scenario, on.base, &self.graph, |node, text| {
             text.extend(self.remarks.get(&node).map(String::as_str));
         });
-        let notes = self.notes.into_iter();
+        let notes = self.notes.iter().cloned();
         lines.extend(notes.map(|text| Line::new(LineKind::Note, None, 0, text, Basis::Tested)));
         lines
     }

@@ -32,6 +32,7 @@ use crate::story::{self, Line, LineKind};
 use crate::wording::{Basis, Sentence, sentence};
 use findings::Findings;
 use harness_scenario::internal::Calls;
+use harness_scenario::internal::causes::Graph;
 use harness_scenario::outcome::State;
 use harness_scenario::{Scenario, Step};
 pub(crate) use retests::Retests;
@@ -75,20 +76,33 @@ impl Experiments<'_> {
     }
 }
 
-/// Runs the experiments, and returns the story with their results.
+/// The results of the experiments.
+pub(crate) struct Attributed {
+    pub graph: Graph,
+    pub story: Vec<Sentence>,
+}
+
+/// Runs the experiments.
 pub(crate) fn attribute(
     runs: &Runs,
     base: &RunSummary,
     found: &Explanation,
     retests: &Retests,
-) -> Result<Vec<Sentence>, String> {
+) -> Result<Attributed, String> {
     let scenario = runs.scenario().with_settings(&base.key.settings)?;
     let calls = Calls::of(&scenario, &base.key.settings);
     let refuted = found.refuted_steps(&scenario, base);
-    let attribution =
-        attribution(&Experiments { runs, scenario, calls, base, found, retests, refuted })?;
-    let mut story = story::sentences(runs.scenario(), base, Some(found), &attribution.lines);
-    let Some(last) = story.len().checked_sub(1) else { return Ok(story) };
+    let on = Experiments { runs, scenario, calls, base, found, retests, refuted };
+    let mut findings = Findings::new(&on)?;
+    let attribution = attribution(&on, &mut findings)?;
+    Ok(Attributed { graph: findings.graph, story: sentences(&on, attribution) })
+}
+
+/// Returns the story, whose first sentence holds the attribution.
+fn sentences(on: &Experiments, attribution: Attribution) -> Vec<Sentence> {
+    let mut story =
+        story::sentences(on.runs.scenario(), on.base, Some(on.found), &attribution.lines);
+    let Some(last) = story.len().checked_sub(1) else { return story };
     // The story already has the steps, including those that end an outage.
     let is_new = |line: &&Line| {
         let is_expiry = line.kind == LineKind::End && !line.causes.is_empty();
@@ -100,34 +114,33 @@ pub(crate) fn attribute(
         story.push(sentence(Basis::Tested, format!("running {} {}", row.text, row.result())));
     }
     story[0].attribution = Some(Box::new(attribution));
-    Ok(story)
+    story
 }
 
-fn attribution(on: &Experiments) -> Result<Attribution, String> {
-    let mut findings = Findings::new(on)?;
+fn attribution(on: &Experiments, findings: &mut Findings) -> Result<Attribution, String> {
     let (failures, mut interactions) = (failure::all(on)?, Vec::new());
     for failure in &failures {
         findings.add_steps(on, failure);
     }
     for failure in &failures {
-        pairs::add(on, failure, &mut findings, &mut interactions)?;
+        pairs::add(on, failure, findings, &mut interactions)?;
         let tail = end::tail(on, failure);
         let window = tail.as_ref().map_or(&failure.window, |tail| &tail.window);
         let feedback = loops::find(on, failure, window)?;
         let mut needed = feedback.as_ref().map(|it| it.states.clone()).unwrap_or_default();
         if let Some(tail) = &tail {
-            needed.extend(tail.add(on, failure, feedback.as_ref(), &mut findings));
+            needed.extend(tail.add(on, failure, feedback.as_ref(), findings));
         }
         findings.add_states(on, failure, &needed);
         if let Some(feedback) = &feedback {
             findings.add_loop(on, failure, &feedback.edges);
             findings.add_note(feedback.describe(on));
         }
-        end::add(on, failure, tail.as_ref(), &mut findings)?;
+        end::add(on, failure, tail.as_ref(), findings)?;
     }
     findings.add_retests(on);
     Ok(Attribution {
-        lines: findings.into_lines(on),
+        lines: findings.lines(on),
         undecided: on.retests.undecided.clone(),
         interactions,
         failed: table::failed(on.base),

@@ -8,6 +8,7 @@ use crate::ending::final_severity;
 use crate::sweep::RunKey;
 use harness_scenario::escape;
 use harness_scenario::internal::ViolationDetail;
+use harness_scenario::internal::causes::{Graph, Records, recorded};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{
     ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, State, StepOutcome,
@@ -195,6 +196,24 @@ impl RunSummary {
             replay: replay(scenario, outcome),
             key,
         }
+    }
+
+    /// Returns the parts that the cause graph refers to.
+    #[doc(hidden)]
+    pub fn records(&self) -> Records<'_> {
+        Records {
+            acts: &self.acts,
+            steps: &self.steps,
+            timeline: &self.timeline,
+            states: self.states.as_deref(),
+            outages: self.degradation.as_ref().map_or(&self.outages[..], std::slice::from_ref),
+            has_violation: !self.violations.is_empty(),
+        }
+    }
+
+    /// Returns the cause graph that the run recorded.
+    pub(crate) fn graph(&self, scenario: &Scenario) -> Graph {
+        recorded::graph(scenario, &self.key.settings, self.records())
     }
 
     /// Whether the run reached a severity or, under [`Runs::with_focus`](super::Runs::with_focus), has

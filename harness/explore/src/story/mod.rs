@@ -11,12 +11,12 @@ pub(crate) mod timeline;
 mod violation;
 mod words;
 
-use crate::causes::{chain, recorded};
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use crate::wording::sentence;
 use harness_scenario::internal::Calls;
+use harness_scenario::internal::causes::recorded;
 use harness_scenario::outcome::{Link, OutagePeriod, StateClass, StateKind};
 use harness_scenario::{Outcome, Request, Scenario};
 use part::Part;
@@ -66,13 +66,13 @@ pub(crate) fn sentences(
 /// Returns what a run recorded about its failure, one link per line.
 #[doc(hidden)]
 pub fn lines(scenario: &Scenario, run: &RunSummary) -> Vec<Line> {
-    timeline::of_graph(scenario, run, &recorded::graph(scenario, run), |_, _| {})
+    timeline::of_graph(scenario, run, &run.graph(scenario), |_, _| {})
 }
 
 /// Returns the line for the step with index `n`, or `None` if the step did not act.
 #[doc(hidden)]
 pub fn step_line(scenario: &Scenario, run: &RunSummary, n: usize, basis: Basis) -> Option<Line> {
-    let link = chain::link_of(run, chain::announcement(run, n)?);
+    let link = run.records().link(run.records().announcement(n)?);
     let text = words::link(scenario, run, &link);
     Some(Line { step: Some(n), ..Line::new(LineKind::Step, Some(link.at), 0, text, basis) })
 }
@@ -127,7 +127,7 @@ fn parts<'a>(
     run: &'a RunSummary,
     found: Option<&'a Explanation>,
 ) -> Vec<Part<'a>> {
-    let told = recorded::outages(scenario, calls, run).into_iter();
+    let told = recorded::outages(scenario, calls, run.records()).into_iter();
     let mut parts = Vec::from_iter(told.map(|it| Part::of(scenario, calls, run, found, it.outage)));
     if let [earlier, later] = &mut parts[..] {
         (earlier.subject, later.subject) =
@@ -178,7 +178,7 @@ fn of_outages(
         story.push(loss(parts, n));
         story.extend(part.recorded().chains().filter_map(|it| tell_once(&it.links)));
         story.extend(tell(Basis::Tested, "", &part.tested_steps()));
-        if chain::steps_before(run, part.outage.decided_at(scenario)).is_empty() {
+        if run.records().steps_before(part.outage.decided_at(scenario)).is_empty() {
             story.push(sentence(Basis::Observed, "no step took effect before it".to_owned()));
         }
     }

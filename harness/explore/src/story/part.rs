@@ -1,13 +1,12 @@
 //! One outage in a story: its losses and its tested causes.
 
 use super::words::{self, latency, thousands};
-use crate::causes::chain;
-use crate::causes::recorded::Recorded;
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
 use harness_scenario::internal::Calls;
+use harness_scenario::internal::causes::recorded::Recorded;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
@@ -67,7 +66,12 @@ impl<'a> Part<'a> {
     }
 
     pub fn recorded(&self) -> Recorded<'a> {
-        Recorded { scenario: self.scenario, calls: self.calls, run: self.run, outage: self.outage }
+        Recorded {
+            scenario: self.scenario,
+            calls: self.calls,
+            run: self.run.records(),
+            outage: self.outage,
+        }
     }
 
     pub fn account(&self) -> Option<&'a Account> {
@@ -177,7 +181,7 @@ impl<'a> Part<'a> {
         let until =
             (self.outage.end + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
         let all =
-            chain::steps_before(self.run, until).into_iter().map(|n| chain::link_of(self.run, n));
+            self.run.records().steps_before(until).into_iter().map(|n| self.run.records().link(n));
         all.filter(|it| it.step.is_some_and(|n| self.is_named(&self.run.steps[n], names())))
             .collect()
     }

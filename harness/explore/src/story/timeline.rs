@@ -1,9 +1,9 @@
 //! Words the cause graph as lines, in the graph's order.
 
 use harness_scenario::Scenario;
+use harness_scenario::internal::causes::{Evidence, Graph, Node};
 
 use super::{Line, LineKind, violation, words};
-use crate::causes::graph::{Evidence, Graph, Node};
 use crate::runs::RunSummary;
 use crate::wording::Basis;
 
@@ -62,7 +62,6 @@ fn describe(scenario: &Scenario, run: &RunSummary, node: &Node) -> String {
 mod tests {
     use super::super::{largest_loss, lines, summarize};
     use super::*;
-    use crate::causes::chain;
     use crate::fixtures::steps::{outcome, scenario};
     use harness_scenario::Request;
     use harness_scenario::outcome::{Account, TimelineEntry, Violation};
@@ -91,7 +90,7 @@ mod tests {
             text: kind.to_owned(),
             ..Link::default()
         };
-        let links = vec![chain::link_of(&run, 0), state("a"), state("b"), state("c")];
+        let links = vec![run.records().link(0), state("a"), state("b"), state("c")];
         let chains = vec![Chain {
             links,
             arrows: vec![(0, 1), (1, 3), (2, 3)],

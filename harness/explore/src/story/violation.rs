@@ -1,7 +1,7 @@
 //! Tells the worst violation of a run: lost data before any other.
 
 use super::prevention::changes;
-use super::{chain, words};
+use super::words;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
@@ -62,7 +62,7 @@ fn steps(scenario: &Scenario, run: &RunSummary, causes: Option<&[&Cause]>) -> Se
     let all = (0..run.steps.len()).filter(|n| run.steps[*n].result.may_matter());
     let is_tested = all.clone().any(|n| is_cause(&n));
     let told = all.filter(|n| !is_tested || is_cause(n));
-    let mut entries: Vec<usize> = told.filter_map(|n| chain::announcement(run, n)).collect();
+    let mut entries: Vec<usize> = told.filter_map(|n| run.records().announcement(n)).collect();
     entries.sort_unstable();
     let more = match entries.len().saturating_sub(STEPS_MAX) {
         0 => String::new(),
@@ -70,7 +70,7 @@ fn steps(scenario: &Scenario, run: &RunSummary, causes: Option<&[&Cause]>) -> Se
         count => format!("; {count} more steps follow"),
     };
     entries.truncate(STEPS_MAX);
-    let links = Vec::from_iter(entries.iter().map(|n| chain::link_of(run, *n)));
+    let links = Vec::from_iter(entries.iter().map(|n| run.records().link(*n)));
     let text = words::tell(scenario, run, &links) + &more;
     match (entries.is_empty(), is_tested) {
         (true, _) => sentence(Basis::Observed, "no step took effect before it".to_owned()),

@@ -4,6 +4,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use crate::wording::phrase;
+use harness_scenario::internal::causes::announcements;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};
@@ -73,7 +74,7 @@ pub fn fault_duration(scenario: &Scenario, steps: &[StepOutcome], entry: &Timeli
 
 /// Says how often a rule acts, if the entry `n` is the first of several actions.
 fn repetitions(scenario: &Scenario, run: &RunSummary, n: usize) -> Option<String> {
-    let all = Vec::from_iter(super::chain::announcements(run, run.timeline[n].step?));
+    let all = Vec::from_iter(announcements(&run.timeline, &run.steps, run.timeline[n].step?));
     let [first, .., last] = all[..] else { return None };
     let [from, until] = [first, last].map(|it| scenario.calendar.time(run.timeline[it].at));
     (first == n).then(|| match from == until {
@@ -136,7 +137,7 @@ pub(super) fn change(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> 
             return format!("{with} rule {name}{more} ({factor}={to})");
         }
         let n = run.steps.iter().position(|other| std::ptr::eq(other, step));
-        let entry = n.and_then(|n| super::chain::announcement(run, n));
+        let entry = n.and_then(|n| run.records().announcement(n));
         let at = entry.map_or(step.decided_at(), |entry| run.timeline[entry].at);
         let at = scenario.calendar.time_and_day(at);
         return format!(

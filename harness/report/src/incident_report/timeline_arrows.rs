@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::{Report, cause_text};
 use crate::storyline;
 use harness_explore::story::{Line, LineKind, summarize};
+use harness_scenario::internal::causes::{Records, announcements};
 use harness_scenario::outcome::{Chain, EventKind, Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Outcome, Symptom};
 
@@ -53,40 +54,24 @@ pub fn causal_links(report: &Report) -> Vec<CausalLink> {
 /// Returns the story with a timeline entry in place of each step and state that has one.
 pub fn story_chain(report: &Report) -> Chain {
     let Report { scenario, outcome, .. } = report;
-    let lines =
-        storyline::lines(scenario, &summarize(scenario, outcome), cause_text::explanation(report));
-    let links = lines.iter().map(|it| Link { entry: entry_of(outcome, it), ..Link::default() });
+    let run = &summarize(scenario, outcome);
+    let lines = storyline::lines(scenario, run, cause_text::explanation(report));
+    let links =
+        lines.iter().map(|it| Link { entry: entry_of(run.records(), it), ..Link::default() });
     Chain { links: links.collect(), arrows: storyline::links(&lines), ..Chain::default() }
 }
 
-fn entry_of(outcome: &Outcome, line: &Line) -> Option<usize> {
+fn entry_of(run: Records, line: &Line) -> Option<usize> {
     match line.kind {
-        LineKind::Step | LineKind::InForce => announcement(outcome, line.step?),
-        LineKind::State => {
-            let index = line.state?;
-            let links = outcome.accounts.iter().flat_map(|it| &it.chains).flat_map(|it| &it.links);
-            let entry = links.filter(|it| it.state == Some(index)).find_map(|it| it.entry);
-            entry.filter(|n| *n < outcome.timeline.len()).or_else(|| {
-                let state = outcome.states.as_ref()?.get(index)?;
-                outcome
-                    .timeline
-                    .iter()
-                    .position(|it| it.kind == state.kind.name() && it.at == state.start)
-            })
-        }
+        LineKind::Step | LineKind::InForce => run.announcement(line.step?),
+        LineKind::State => run.report_of(line.state?),
         _ => None,
     }
 }
 
 /// Returns the entry that announces step `n`.
 pub fn announcement(outcome: &Outcome, n: usize) -> Option<usize> {
-    let kind = format!("step.{}", outcome.steps.get(n)?.action);
-    let is_announcement = |entry: &TimelineEntry| {
-        // The kind of a report ends with the symptom: `step.report.mesh-stale`.
-        let rest = entry.kind.strip_prefix(&kind);
-        entry.step == Some(n) && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-    };
-    outcome.timeline.iter().position(is_announcement)
+    announcements(&outcome.timeline, &outcome.steps, n).next()
 }
 
 /// Returns the entries that show the evidence of a step: a line of the story if there is

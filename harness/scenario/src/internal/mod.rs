@@ -1,12 +1,14 @@
 //! Items that only other crates in this workspace use. They are not part of the public API.
 //!
 //! * `calls`: the call graph between journeys and services.
+//! * `causes`: the cause graph of a run.
 //! * `commands`: the machines, clients and checks that run real binaries.
 //! * `manifests`: a scenario's Kubernetes objects.
 //! * `reference`: JSON Schemas, generated from the types that read TOML files.
 //! * `lists`: order-preserving list helpers.
 
 mod calls;
+pub mod causes;
 pub mod commands;
 pub mod lists;
 pub mod manifests;

@@ -125,8 +125,8 @@ pub struct Outcome {
     /// The reasons for the severity, then the journeys with too few requests to judge, and the
     /// failures on both sides of a gap between acts.
     pub reasons: Vec<String>,
-    /// The steps that may have led to the outage and the first failures, in order of time. One run
-    /// cannot show which of them are causes: see [`TimelineEntry::tested`].
+    /// The steps that may have led to the outage, and the first and the linked failures, in order of
+    /// time. One run cannot show which of them are causes: see [`TimelineEntry::tested`].
     #[serde(rename = "chain")]
     pub causal_chain: Vec<TimelineEntry>,
     /// The digest in 32 hexadecimal digits. It is a function of the request.

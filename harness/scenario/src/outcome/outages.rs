@@ -170,6 +170,13 @@ impl Outcome {
         Some(self.outage_of(journeys.collect()))
     }
 
+    /// Returns the outages, the largest loss first, or else the degradation.
+    #[doc(hidden)]
+    pub fn outages_or_degradation(&self, scenario: &Scenario) -> Vec<OutagePeriod> {
+        let outages = self.outages();
+        if outages.is_empty() { Vec::from_iter(self.degradation(scenario)) } else { outages }
+    }
+
     /// Returns the most frequent failure of journeys while they fail, before `until`.
     fn most_frequent(&self, journeys: &[FailingJourney], until: i64) -> Option<FailureCount> {
         let mut all: BTreeMap<&Failure, (u64, f64)> = BTreeMap::new();

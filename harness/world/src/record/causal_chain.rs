@@ -1,8 +1,10 @@
-//! The steps that may have led to an outage and the first failures, from the events of one run.
+//! Lists the steps and states of the cause graph as timeline entries, together with the unlinked
+//! steps and failures that may have mattered too.
 //!
 //! One run cannot show what was necessary. So no step is left out because it looks harmless: only
 //! those that changed nothing, and those that came too late.
 
+use harness_scenario::internal::causes::{Records, announcements, recorded};
 use harness_scenario::internal::{Calls, FaultEffect};
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Outage, Severity, StepOutcome, TimelineEntry};
@@ -71,36 +73,72 @@ impl Failures {
 /// The width of a bucket in seconds.
 const BUCKET: f64 = harness_scenario::outcome::buckets::WIDTH as f64;
 
-/// Returns every step that may have mattered, and the first failures, in order of time. None of
-/// them is tested.
+/// Returns every step that may have mattered, the linked states and the first failures, in order of
+/// time. None of them is tested.
 pub fn causal_chain(
     events: &[Event],
     faults: &[FaultReport],
     outcome: &Outcome,
     scenario: &Scenario,
 ) -> Vec<TimelineEntry> {
+    with_unreported(events, faults, outcome, scenario, Vec::new())
+}
+
+/// As [`causal_chain`], with the first of each kind among timeline entries that have no event.
+pub(crate) fn with_unreported(
+    events: &[Event],
+    faults: &[FaultReport],
+    outcome: &Outcome,
+    scenario: &Scenario,
+    unreported: Vec<TimelineEntry>,
+) -> Vec<TimelineEntry> {
     let failures = Failures::of(outcome, scenario);
     let steps = outcome.steps.iter().enumerate();
     let steps = steps.filter(|(_, step)| {
         may_have_mattered(step, &failures, scenario) && !only_prevents(step, events)
     });
-    let mut chain: Vec<_> = steps.map(|(n, step)| candidate(n, step, &outcome.timeline)).collect();
+    let mut candidates: Vec<_> = steps.map(|(n, _)| step_entry(outcome, n)).collect();
     let observed = first_failures(events, faults, &failures, scenario).into_iter();
-    chain.extend(observed.map(|event| entry(event, &outcome.steps, &scenario.calendar)));
-    chain.extend(program_writes(outcome, &failures, scenario).into_iter().cloned());
-    chain.sort_by(|one, other| one.at.total_cmp(&other.at));
-    chain.iter_mut().for_each(|entry| entry.tested = Some(false));
-    chain
-}
-
-/// Adds the first failure of each kind among timeline entries that have no event.
-pub(crate) fn add_signs(chain: &mut Vec<TimelineEntry>, entries: Vec<TimelineEntry>) {
-    for entry in entries.into_iter().filter(|it| it.kind != kinds::NODE_READY) {
-        if chain.iter().all(|it| it.kind != entry.kind) {
-            let n = chain.partition_point(|it| it.at <= entry.at);
-            chain.insert(n, TimelineEntry { tested: Some(false), ..entry });
+    candidates.extend(observed.map(|event| entry(event, &outcome.steps, &scenario.calendar)));
+    candidates.extend(program_writes(outcome, &failures, scenario).into_iter().cloned());
+    for entry in unreported.into_iter().filter(|it| it.kind != kinds::NODE_READY) {
+        if candidates.iter().all(|it| it.kind != entry.kind) {
+            candidates.push(entry);
         }
     }
+    from_graph(outcome, scenario, candidates)
+}
+
+/// An entry of the chain. Of two at the same time, the cause has the lower rank.
+struct Ranked {
+    entry: TimelineEntry,
+    rank: usize,
+}
+
+/// Returns the entries of the cause graph and the candidates that it lacks, in order of time.
+fn from_graph(
+    outcome: &Outcome,
+    scenario: &Scenario,
+    candidates: Vec<TimelineEntry>,
+) -> Vec<TimelineEntry> {
+    let outages = outcome.outages_or_degradation(scenario);
+    let run = Records::of(outcome, &outages);
+    let mut chain = Vec::from_iter(candidates.into_iter().map(|entry| Ranked { entry, rank: 0 }));
+    for linked in recorded::graph(scenario, &outcome.settings, run).entries(run) {
+        let entry = match linked.step {
+            Some(n) if !outcome.steps[n].result.may_matter() => continue,
+            Some(n) => step_entry(outcome, n),
+            None => outcome.timeline[linked.entry].clone(),
+        };
+        match chain.iter_mut().find(|it| it.entry.is_same_event(&entry)) {
+            Some(known) => known.rank = linked.rank,
+            None => chain.push(Ranked { entry, rank: linked.rank }),
+        }
+    }
+    chain.sort_by(|one, other| {
+        one.entry.at.total_cmp(&other.entry.at).then(one.rank.cmp(&other.rank))
+    });
+    chain.into_iter().map(|it| TimelineEntry { tested: Some(false), ..it.entry }).collect()
 }
 
 /// Returns the last writes of real programs that delete something or change a service, before the failures began.
@@ -140,15 +178,15 @@ fn only_prevents(step: &StepOutcome, events: &[Event]) -> bool {
 }
 
 /// Returns the entry of the step `n`.
-fn candidate(n: usize, step: &StepOutcome, timeline: &[TimelineEntry]) -> TimelineEntry {
-    let kind = format!("step.{}", step.action);
-    let announced = timeline.iter().find(|entry| entry.step == Some(n) && entry.kind == kind);
+fn step_entry(outcome: &Outcome, n: usize) -> TimelineEntry {
+    let (step, timeline) = (&outcome.steps[n], &outcome.timeline);
+    let announced = announcements(timeline, &outcome.steps, n).next();
     // A step can fail or hang before it knows what to announce.
-    let entry = announced.cloned().unwrap_or_else(|| TimelineEntry {
+    let entry = announced.map(|it| timeline[it].clone()).unwrap_or_else(|| TimelineEntry {
         at: step.decided_at(),
         actor: step.actor.clone(),
         text: format!("attempts {}", step.keyword()),
-        kind,
+        kind: format!("step.{}", step.action),
         step: Some(n),
         ..TimelineEntry::default()
     });

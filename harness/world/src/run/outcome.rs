@@ -96,8 +96,8 @@ pub(super) fn build_outcome<T>(
     outcome.real_programs = real_programs;
     outcome.judge_gaps(|_| request.scenario.commands.allows_inconclusive);
     outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
-    outcome.causal_chain = causal_chain::causal_chain(events, &faults, &outcome, &request.scenario);
-    causal_chain::add_signs(&mut outcome.causal_chain, unreported);
+    outcome.causal_chain =
+        causal_chain::with_unreported(events, &faults, &outcome, &request.scenario, unreported);
     Ok(outcome)
 }
 

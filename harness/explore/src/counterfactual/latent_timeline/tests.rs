@@ -1,6 +1,8 @@
 //! Tests of latent conditions on timelines without texts.
 
 use super::*;
+use harness_scenario::internal::causes::NodeKind;
+use harness_scenario::outcome::Link;
 use harness_scenario::{End, find};
 
 fn entry(at: f64, actor: &str, kind: &str, fields: &[(&str, &str)]) -> TimelineEntry {
@@ -298,7 +300,10 @@ fn latent(
     let removals: Vec<_> = steps.iter().map(removal).collect();
     let (scenario, timeline, steps, removals) = (&scenario, &timeline, &steps, &removals);
     let failures = Failures { reached: vec![90.0], began: Some(90.0) };
-    Run { states: &[], scenario, timeline, steps, until: 300.0, removals }.latent(&failures)
+    let records =
+        Records { acts: &[], steps, timeline, states: None, outages: &[], has_violation: false };
+    let run = Run { scenario, timeline, steps, until: 300.0, removals };
+    run.latent(&Graph::default(), records, &failures)
 }
 
 #[test]
@@ -325,4 +330,37 @@ fn refuted_step_is_not_latent_and_an_effect_needs_a_run_that_lacks_it() {
     assert_eq!(first(Some((&timeline[..4], Role::Cause))), Some(("effect", "")));
     assert_eq!(first(Some((&timeline[..], Role::RedundantCause))), Some(("followed by", "")));
     assert_eq!(first(Some((&timeline[..4], Role::Unchanged))), None);
+}
+
+#[test]
+fn graph_adds_a_linked_step_and_removes_a_refuted_defect() {
+    let scenario = &find("monzo-2017").expect("a built-in scenario");
+    let mut steps = steps(scenario, &[]);
+    let deploy = steps.iter().position(|it| it.action == "deploy").expect("a deploy");
+    let at = steps[deploy].due;
+    let entries = [
+        entry(at, &steps[deploy].actor, "step.deploy", &[]),
+        entry(at + 1.0, "linkerd on node-1", "mesh.namer.frozen", &[]),
+    ];
+    let timeline = &assigned(&entries, &mut steps);
+    let mut stale = State::new(StateKind::StaleEndpoints, "ledger", at, None);
+    stale.references.push(Reference::Step(deploy));
+    let states = [stale, State::new(StateKind::ProxyFrozen, "mesh", at + 1.0, None)];
+    let (steps, states) = (&steps, Some(&states[..]));
+    let records =
+        Records { acts: &[], steps, timeline, states, outages: &[], has_violation: false };
+    let run = Run { scenario, timeline, steps, until: at + 900.0, removals: &[] };
+    let failures = Failures { reached: Vec::new(), began: Some(at + 600.0) };
+    let starts = |graph: &Graph| {
+        Vec::from_iter(run.latent(graph, records, &failures).iter().map(|it| it.since - at))
+    };
+
+    let mut graph = Graph::default();
+    assert_eq!(starts(&graph), [1.0]);
+    graph.add(NodeKind::Step, records.link(0));
+    let frozen =
+        graph.add(NodeKind::State, Link { at: at + 1.0, state: Some(1), ..Link::default() });
+    assert_eq!(starts(&graph), [0.0, 1.0]);
+    graph.refute(frozen);
+    assert_eq!(starts(&graph), [0.0]);
 }

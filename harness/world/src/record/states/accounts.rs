@@ -37,11 +37,8 @@ type Trail = (Id, BTreeSet<Id>);
 type Key<'k> = (Kind, Option<usize>, &'k str, Option<&'k str>);
 
 pub fn accounts(records: Records, facts: &Facts, states: &[State]) -> Vec<Account> {
-    let mut outages = records.outcome.outages();
+    let mut outages = records.outcome.outages_or_degradation(records.scenario);
     outages.truncate(OUTAGES_MAX);
-    if outages.is_empty() {
-        outages.extend(records.outcome.degradation(records.scenario));
-    }
     outages.iter().map(|outage| Graph { records, facts, states }.account(outage)).collect()
 }
 

@@ -3,19 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::internal::Calls;
-use harness_scenario::outcome::buckets::WIDTH;
-use harness_scenario::outcome::event_kind::MESH_RESTARTED;
-use harness_scenario::outcome::{
+use super::{Evidence, Graph, NodeKind, Records};
+use crate::internal::Calls;
+use crate::outcome::buckets::WIDTH;
+use crate::outcome::event_kind::MESH_RESTARTED;
+use crate::outcome::{
     Account, Chain, EventKind, Link, OutagePeriod, Reference, State, StateClass, StateKind,
     StepOutcome, StepResult, TimelineEntry,
 };
-use harness_scenario::{Scenario, Symptom};
-
-use super::chain;
-use super::graph::{Evidence, Graph};
-use crate::line::LineKind;
-use crate::runs::RunSummary;
+use crate::{Scenario, Settings, Symptom};
 
 /// The number of unlinked states that are listed for one outage.
 const OTHERS_MAX: usize = 3;
@@ -24,37 +20,37 @@ const NOTABLE: f64 = 5.0;
 
 /// One outage of a run, or its degradation.
 #[derive(Clone, Copy)]
-pub(crate) struct Recorded<'a> {
+pub struct Recorded<'a> {
     pub scenario: &'a Scenario,
     pub calls: &'a Calls,
-    pub run: &'a RunSummary,
+    pub run: Records<'a>,
     pub outage: &'a OutagePeriod,
 }
 
 /// Returns the two largest outages in order of time, or else the degradation.
-pub(crate) fn outages<'a>(
+pub fn outages<'a>(
     scenario: &'a Scenario,
     calls: &'a Calls,
-    run: &'a RunSummary,
+    run: Records<'a>,
 ) -> Vec<Recorded<'a>> {
-    let largest = run.outages.iter().take(2).chain(&run.degradation);
+    let largest = run.outages.iter().take(2);
     let mut all = Vec::from_iter(largest.map(|outage| Recorded { scenario, calls, run, outage }));
     all.sort_by_key(|it| it.outage.start);
     all
 }
 
 /// Returns the graph of a run. It has only steps if nothing failed or a check did.
-pub(crate) fn graph(scenario: &Scenario, run: &RunSummary) -> Graph {
-    let calls = Calls::of(scenario, &run.key.settings);
+pub fn graph(scenario: &Scenario, settings: &Settings, run: Records) -> Graph {
+    let calls = Calls::of(scenario, settings);
     let parts = outages(scenario, &calls, run);
     let mut graph = Graph::default();
-    if parts.is_empty() || !run.violations.is_empty() {
-        for entry in chain::steps_before(run, f64::MAX) {
-            graph.add(LineKind::InForce, chain::link_of(run, entry));
+    if parts.is_empty() || run.has_violation {
+        for entry in run.steps_before(f64::MAX) {
+            graph.add(NodeKind::InForce, run.link(entry));
         }
         return graph;
     }
-    let states = run.states.as_deref().unwrap_or_default();
+    let states = run.states.unwrap_or_default();
     for chain in parts.iter().flat_map(Recorded::chains) {
         add_chain(&mut graph, chain);
     }
@@ -69,24 +65,24 @@ pub(crate) fn graph(scenario: &Scenario, run: &RunSummary) -> Graph {
     add_hidden_changes(&mut graph, states);
     for link in parts.iter().flat_map(Recorded::recorded_ends) {
         if graph.nodes.iter().all(|it| !it.link.is_like(link)) {
-            graph.add(LineKind::End, link.clone());
+            graph.add(NodeKind::End, link.clone());
         }
     }
     for link in untested(&parts) {
-        graph.add(LineKind::InForce, link);
+        graph.add(NodeKind::InForce, link);
     }
     for (n, entry) in run.timeline.iter().enumerate() {
         let is_during =
             |it: &Recorded| (it.outage.start..it.outage.end).contains(&(entry.at as i64));
         if is_observation(run, entry) && parts.iter().any(is_during) {
-            graph.add(LineKind::Note, chain::link_of(run, n));
+            graph.add(NodeKind::Note, run.link(n));
         }
     }
     graph
 }
 
 /// Whether an entry is what a responder saw: a report, a probe's result or a finished restart.
-fn is_observation(run: &RunSummary, entry: &TimelineEntry) -> bool {
+fn is_observation(run: Records, entry: &TimelineEntry) -> bool {
     let step = entry.step.and_then(|n| run.steps.get(n));
     entry.kind == MESH_RESTARTED || step.is_some_and(|it| it.result == StepResult::Observed)
 }
@@ -94,7 +90,7 @@ fn is_observation(run: &RunSummary, entry: &TimelineEntry) -> bool {
 fn add_chain(graph: &mut Graph, chain: &Chain) {
     let mut nodes = Vec::new();
     for (n, link) in chain.links.iter().enumerate() {
-        let kind = if link.is_action() { LineKind::Step } else { LineKind::State };
+        let kind = if link.is_action() { NodeKind::Step } else { NodeKind::State };
         let known = graph.of_kind(kind).find(|node| covers(graph, *node, chain, n));
         nodes.push(known.unwrap_or_else(|| graph.add(kind, link.clone())));
     }
@@ -118,11 +114,11 @@ fn covers(graph: &Graph, node: usize, chain: &Chain, n: usize) -> bool {
 }
 
 /// Adds a state, with edges from the earlier nodes that it refers to.
-pub(crate) fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
+pub fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
     if let Some(known) = graph.state(state) {
         return known;
     }
-    let node = graph.add(LineKind::State, state_link(states, state));
+    let node = graph.add(NodeKind::State, state_link(states, state));
     for reference in references(states, state) {
         let cause = match reference {
             Reference::Step(n) => graph.step(n),
@@ -198,11 +194,11 @@ fn references(states: &[State], state: usize) -> BTreeSet<Reference> {
 }
 
 /// Returns the steps that were in force during an outage, and that no chain or end names.
-pub(crate) fn untested(parts: &[Recorded]) -> Vec<Link> {
+pub fn untested(parts: &[Recorded]) -> Vec<Link> {
     let links = parts.iter().flat_map(|it| it.links().chain(it.recorded_ends()));
     let named = BTreeSet::from_iter(links.filter_map(|it| it.step));
     let entries = BTreeSet::from_iter(parts.iter().flat_map(Recorded::steps_in_force));
-    let links = entries.into_iter().map(|n| chain::link_of(parts[0].run, n));
+    let links = entries.into_iter().map(|n| parts[0].run.link(n));
     links.filter(|it| it.step.is_none_or(|n| !named.contains(&n))).collect()
 }
 
@@ -228,7 +224,7 @@ impl<'a> Recorded<'a> {
     pub fn other_states(&self) -> Vec<Link> {
         let (from, to) = (self.outage.start as f64, self.outage.end as f64);
         let start = self.run.acts.first().map_or(f64::MIN, |it| it.start);
-        let states = self.run.states.as_deref().unwrap_or_default();
+        let states = self.run.states.unwrap_or_default();
         let triggers = Vec::from_iter(
             states.iter().filter(|it| it.kind == StateKind::RuleTriggered && it.start < to),
         );
@@ -259,8 +255,8 @@ impl<'a> Recorded<'a> {
         let (from, to) = ((self.outage.start - WIDTH) as f64, self.outage.end as f64 + patience);
         let linked = self.chains().filter(|it| it.links.iter().any(Link::is_action));
         let is_explained = linked.map(|it| it.share).sum::<f64>() >= 0.5;
-        let states = self.run.states.as_ref().filter(|_| is_explained);
-        let mut entries = chain::steps_before(self.run, to);
+        let states = self.run.states.filter(|_| is_explained);
+        let mut entries = self.run.steps_before(to);
         entries.retain(|entry| {
             states.zip(self.run.timeline[*entry].step).is_none_or(|(all, n)| {
                 all.iter()

@@ -3,25 +3,55 @@
 //! The graph words nothing: a node only holds the run's record. Views get their nodes from
 //! [`Graph::timeline`] and their edges from [`Graph::causes`], and neither returns a refuted one.
 
-use harness_scenario::outcome::Link;
-use harness_scenario::outcome::buckets::WIDTH;
+use serde::{Deserialize, Serialize};
 
-use crate::line::LineKind;
+use super::Records;
+use crate::outcome::Link;
+use crate::outcome::buckets::WIDTH;
+
+/// What a node, or a line of a story, is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum NodeKind {
+    /// A failed check.
+    Violation,
+    /// A step that a record or an experiment links to the failure.
+    Step,
+    /// A recorded state.
+    State,
+    /// The end of a state or of the outage.
+    End,
+    /// A step that was in force, and that nothing links to the failure.
+    InForce,
+    /// Any other remark.
+    Note,
+}
 
 /// What is known about a node's or an edge's part in the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Evidence {
+pub enum Evidence {
     Recorded,
     Confirmed,
     Refuted,
 }
 
 #[derive(Clone)]
-pub(crate) struct Node {
-    pub kind: LineKind,
+pub struct Node {
+    pub kind: NodeKind,
     pub link: Link,
     pub evidence: Evidence,
     pub in_loop: bool,
+}
+
+impl Node {
+    fn entry(&self, run: Records) -> Option<usize> {
+        match self.kind {
+            NodeKind::Step => run.announcement(self.link.step?),
+            NodeKind::State => run.report_of(self.link.state?),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -33,21 +63,31 @@ struct Edge {
 
 /// A node's place on the timeline. The fields are in sort order.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(crate) struct Place {
+pub struct Place {
     pub at: f64,
     /// The length of the longest chain of causes at the same time.
     rank: usize,
     pub node: usize,
 }
 
+/// A timeline entry that reports a linked step or state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LinkedEntry {
+    pub entry: usize,
+    /// Of two entries at the same time, the cause has the lower rank.
+    pub rank: usize,
+    /// The step that it announces, or `None` if it reports a state.
+    pub step: Option<usize>,
+}
+
 #[derive(Default)]
-pub(crate) struct Graph {
+pub struct Graph {
     pub nodes: Vec<Node>,
     edges: Vec<Edge>,
 }
 
 impl Graph {
-    pub fn add(&mut self, kind: LineKind, link: Link) -> usize {
+    pub fn add(&mut self, kind: NodeKind, link: Link) -> usize {
         self.nodes.push(Node { kind, link, evidence: Evidence::Recorded, in_loop: false });
         self.nodes.len() - 1
     }
@@ -71,16 +111,16 @@ impl Graph {
     }
 
     /// Returns the nodes of a kind that are not refuted.
-    pub fn of_kind(&self, kind: LineKind) -> impl Iterator<Item = usize> {
+    pub fn of_kind(&self, kind: NodeKind) -> impl Iterator<Item = usize> {
         self.standing().filter(move |n| self.nodes[*n].kind == kind)
     }
 
     pub fn step(&self, step: usize) -> Option<usize> {
-        self.of_kind(LineKind::Step).find(|n| self.nodes[*n].link.step == Some(step))
+        self.of_kind(NodeKind::Step).find(|n| self.nodes[*n].link.step == Some(step))
     }
 
     pub fn state(&self, state: usize) -> Option<usize> {
-        self.of_kind(LineKind::State).find(|n| self.nodes[*n].link.state == Some(state))
+        self.of_kind(NodeKind::State).find(|n| self.nodes[*n].link.state == Some(state))
     }
 
     pub fn causes(&self, node: usize) -> impl Iterator<Item = usize> {
@@ -113,7 +153,7 @@ impl Graph {
             for edge in &edges {
                 let cause = places[edge.from];
                 let effect = &self.nodes[edge.to];
-                let slack = if effect.kind == LineKind::State { WIDTH as f64 } else { 1.0 };
+                let slack = if effect.kind == NodeKind::State { WIDTH as f64 } else { 1.0 };
                 let after = Place { rank: cause.rank + 1, node: edge.to, ..cause };
                 if after > places[edge.to] && cause.at - effect.link.at <= slack {
                     places[edge.to] = after;
@@ -123,6 +163,27 @@ impl Graph {
         let mut places = Vec::from_iter(self.standing().map(|n| places[n]));
         places.sort_by(|one, other| one.at.total_cmp(&other.at).then(one.rank.cmp(&other.rank)));
         places
+    }
+
+    /// Returns the timeline entries of the linked steps and states, in the order of [`Graph::timeline`].
+    pub fn entries(&self, run: Records) -> Vec<LinkedEntry> {
+        let mut all: Vec<LinkedEntry> = Vec::new();
+        for Place { rank, node, .. } in self.timeline() {
+            let node = &self.nodes[node];
+            let Some(entry) = node.entry(run) else { continue };
+            if all.iter().all(|it| it.entry != entry) {
+                let step = node.link.step.filter(|_| node.kind == NodeKind::Step);
+                all.push(LinkedEntry { entry, rank, step });
+            }
+        }
+        all
+    }
+
+    /// Returns the timeline entries whose only nodes are refuted steps or states.
+    pub fn refuted_entries(&self, run: Records) -> Vec<usize> {
+        let standing = self.entries(run);
+        let all = self.nodes.iter().filter_map(|it| it.entry(run));
+        all.filter(|entry| standing.iter().all(|it| it.entry != *entry)).collect()
     }
 
     fn standing(&self) -> impl Iterator<Item = usize> {
@@ -151,7 +212,7 @@ mod tests {
     fn graph(times: &[f64], edges: &[[usize; 2]]) -> Graph {
         let mut graph = Graph::default();
         for &at in times {
-            graph.add(LineKind::State, Link { at, ..Link::default() });
+            graph.add(NodeKind::State, Link { at, ..Link::default() });
         }
         for &[from, to] in edges {
             graph.connect(from, to, Evidence::Recorded);

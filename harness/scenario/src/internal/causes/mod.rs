@@ -1,0 +1,13 @@
+//! The cause graph of a run. The screen, the sentences, the HTML report, and `chain` and `armed` in
+//! the JSON are its views.
+//!
+//! * `records`: the parts of an outcome that the graph refers to
+//! * `graph`: steps and states, their edges, and their one order
+//! * `recorded`: builds the graph from what a single run recorded
+
+mod graph;
+pub mod recorded;
+mod records;
+
+pub use graph::{Evidence, Graph, LinkedEntry, Node, NodeKind, Place};
+pub use records::{Records, announcements};
