@@ -70,6 +70,17 @@ fn report_shows_a_patch_as_latent_without_an_explanation() {
 
 #[test]
 #[ignore = "slow"]
+fn chain_has_the_linked_failure_besides_the_first_of_its_kind() {
+    let folder = Folder::new("second-failure");
+    succeed(&["run", &scenario("second-failure-is-linked"), "--json", &folder.path("out.json")]);
+    let outcome = parse(&folder.read("out.json"));
+    let chain = outcome["chain"].as_array().expect("a chain").iter();
+    let pulls = chain.filter(|it| it["kind"] == "pod.pull-failed");
+    assert_eq!(Vec::from_iter(pulls.map(|it| &it["fields"]["service"])), ["mail", "front"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn delayed_restart_is_no_further_kill() {
     let (page, _) = explained("kill-lasts-until-the-restart");
     let (_, tail) = page.split_once("outlasts").expect(&page);
