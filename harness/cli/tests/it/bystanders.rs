@@ -158,7 +158,8 @@ fn explain_finds_the_cause_that_no_record_names() {
     let drop = step("+12s", &format!("action = 'drop-connections'\n{path}"));
     let shop = Shop::with("unlinked", &[CALLS, &loss, &drop].concat());
     let cache = shop.folder.join("cache").to_string_lossy().into_owned();
-    let told = "after 3 s. tested At 12:00:12 the connections between";
+    let told = "after 3 s. tested Experiments show that these steps cause or worsen the failures: \
+                at 12:00:12 the connections between";
     shop.prints("explain", &["--cache", &cache], &[told]);
 }
 

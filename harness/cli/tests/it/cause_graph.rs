@@ -59,6 +59,19 @@ fn patch_can_be_a_latent_condition() {
 
 #[test]
 #[ignore = "slow"]
+fn tested_setting_without_a_state_is_latent_and_in_the_story() {
+    let (_, found) = explained("latent-setting");
+    let latent = found["armed"].as_array().expect("latent conditions");
+    assert!(matches!(&latent[..], [only] if only["on"] == "platform"), "{latent:#?}");
+    let story = found["story"].to_string();
+    assert!(
+        story.contains("cause or worsen the failures: at 09:00:05 platform patches"),
+        "{story}"
+    );
+}
+
+#[test]
+#[ignore = "slow"]
 fn report_shows_a_patch_as_latent_without_an_explanation() {
     let folder = Folder::new("untested-latent-patch");
     let (page, text) = (folder.path("report.html"), folder.path("report.md"));

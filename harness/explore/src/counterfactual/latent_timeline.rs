@@ -5,8 +5,9 @@
 //! end. A step is none if the run without it is no better.
 //!
 //! The conditions are a view of the cause graph: any linked step that leaves a state can be latent,
-//! and nothing that an experiment has refuted. [`super::latent_kind`] adds the faults and defects that
-//! no failure is linked to, and knows which timeline entries reveal and end them.
+//! as can a configuration change that is a tested cause, but nothing that an experiment has refuted.
+//! [`super::latent_kind`] adds the faults and defects that no failure is linked to, and knows which
+//! timeline entries reveal and end them.
 //!
 //! An event counts as a tested effect of a step only if the run without that step alone lacks it.
 
@@ -22,7 +23,7 @@ use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_F
 use harness_scenario::outcome::{
     Outage, Reached, Reference, State, StateKind, StepOutcome, TimelineEntry,
 };
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::{Action, ChangeAction, ObjectAction, Outcome, Scenario};
 
 /// A latent condition of a run. Times are seconds from the scenario's zero.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,7 +49,7 @@ pub struct LatentCondition {
     pub revealed: Option<(f64, String)>,
     /// The first evidence that an operator observed.
     pub noticed: Option<(f64, String)>,
-    /// Its end; none if it lasted until the end of the run.
+    /// Its end; none if the run recorded none.
     pub ended: Option<(f64, String)>,
 }
 
@@ -179,7 +180,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Returns the conditions in order of time, and a cause before its simultaneous effect.
-    fn conditions(&self, graph: &Graph, records: Records) -> Vec<LatentCondition> {
+    fn conditions(&self, graph: &Graph, records: Records, began: f64) -> Vec<LatentCondition> {
         let (linked, refuted) = (graph.entries(records), graph.refuted_entries(records));
         let mut found = Vec::new();
         for n in (0..self.timeline.len()).filter(|n| !refuted.contains(n)) {
@@ -187,7 +188,7 @@ impl Run<'_> {
             // The graph has only the two largest outages, and no states if a check failed.
             let is_cause = link.is_some() || self.removal(n).is_some_and(|it| it.role.is_cause());
             let states = records.states.filter(|_| is_cause);
-            let condition = self.track(n).or_else(|| self.of_states(n, states?));
+            let condition = self.track(n).or_else(|| self.of_states(n, states?, began));
             found.extend(condition.map(|it| (it, link.map_or(0, |it| it.rank))));
         }
         found.sort_by(|one, other| one.0.since.total_cmp(&other.0.since).then(one.1.cmp(&other.1)));
@@ -200,15 +201,20 @@ impl Run<'_> {
     }
 
     /// Returns the condition of a step that leaves a recorded state, whatever its action.
-    fn of_states(&self, n: usize, states: &[State]) -> Option<LatentCondition> {
+    /// The failures start at `began`.
+    fn of_states(&self, n: usize, states: &[State], began: f64) -> Option<LatentCondition> {
         let entry = &self.timeline[n];
-        entry.announced_step(self.scenario, self.steps)?;
+        let (action, _) = entry.announced_step(self.scenario, self.steps)?;
         let step = Reference::Step(entry.step?);
         let own = states.iter().filter(|it| it.references.contains(&step));
         // Deleted pods stay deleted, but their replacements end the condition.
         let lasting =
             own.filter(|it| !matches!(it.kind, StateKind::InForce | StateKind::PodsDeleted));
-        let end = lasting.map(|it| it.end.unwrap_or(f64::INFINITY)).reduce(f64::max)?;
+        let end = lasting.map(|it| it.end.unwrap_or(f64::INFINITY)).reduce(f64::max);
+        // Most settings have no state of their own, and they outlast the rollout that applies them.
+        let is_tested_setting =
+            changes_configuration(action) && self.removal(n).is_some_and(|it| it.role.is_cause());
+        let end = end.filter(|end| *end > began).or(is_tested_setting.then_some(f64::INFINITY))?;
         let effect = self.prevented_symptom(n);
         Some(LatentCondition {
             what: entry.text.clone(),
@@ -246,7 +252,7 @@ impl Run<'_> {
                 && !matches!(one.role, Some(Role::Unchanged | Role::Worsens));
             is_latent.then_some(LatentCondition { first_symptom, ..one })
         };
-        self.conditions(graph, records).into_iter().filter_map(if_latent).collect()
+        self.conditions(graph, records, began).into_iter().filter_map(if_latent).collect()
     }
 
     /// Follows the condition that entry `n` starts, if any.
@@ -299,6 +305,22 @@ impl Run<'_> {
             ended,
         })
     }
+}
+
+/// Returns whether an action stores a configuration that stays until another step changes it.
+fn changes_configuration(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Deploy { .. }
+            | Action::Rollback { .. }
+            | Action::Scale { .. }
+            | Action::Object(ObjectAction::Apply(_) | ObjectAction::Patch(..))
+            | Action::Change(
+                ChangeAction::Configure(..)
+                    | ChangeAction::ConfigureControlPlane(_)
+                    | ChangeAction::InstallWebhook(..)
+            )
+    )
 }
 
 /// Returns whether users see an entry.

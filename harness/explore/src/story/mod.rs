@@ -177,7 +177,8 @@ fn of_outages(
     for (n, part) in parts.iter().enumerate() {
         story.push(loss(parts, n));
         story.extend(part.recorded().chains().filter_map(|it| tell_once(&it.links)));
-        story.extend(tell(Basis::Tested, "", &part.tested_steps()));
+        let lead = "experiments show that these steps cause or worsen the failures: ";
+        story.extend(tell(Basis::Tested, lead, &part.tested_steps()));
         if run.records().steps_before(part.outage.decided_at(scenario)).is_empty() {
             story.push(sentence(Basis::Observed, "no step took effect before it".to_owned()));
         }

@@ -364,3 +364,33 @@ fn graph_adds_a_linked_step_and_removes_a_refuted_defect() {
     graph.refute(frozen);
     assert_eq!(starts(&graph), [0.0]);
 }
+
+/// Returns whether a step is latent if its only state ends long before the outage.
+fn is_latent_after_its_state(action: &str, role: Role) -> bool {
+    let scenario = &find("monzo-2017").expect("a built-in scenario");
+    let mut steps = steps(scenario, &[]);
+    let step = steps.iter().position(|it| it.action == action).expect("a step");
+    let at = steps[step].due;
+    let entries = [entry(at, &steps[step].actor, &format!("step.{action}"), &[])];
+    let timeline = &assigned(&entries, &mut steps);
+    assert_eq!(timeline[0].step, Some(step));
+    let mut starting = State::new(StateKind::Starting, "ledger", at, Some(at + 5.0));
+    starting.references.push(Reference::Step(step));
+    let removals = &Vec::from_iter(steps.iter().map(|_| Some(Removal { timeline: vec![], role })));
+    let (steps, states) = (&steps, Some(&[starting][..]));
+    let records =
+        Records { acts: &[], steps, timeline, states, outages: &[], has_violation: false };
+    let mut graph = Graph::default();
+    graph.add(NodeKind::Step, records.link(0));
+    let run = Run { scenario, timeline, steps, until: at + 900.0, removals };
+    let failures = Failures { reached: Vec::new(), began: Some(at + 600.0) };
+    !run.latent(&graph, records, &failures).is_empty()
+}
+
+#[test]
+fn only_a_tested_configuration_change_outlasts_its_states() {
+    assert!(is_latent_after_its_state("deploy", Role::Cause));
+    assert!(is_latent_after_its_state("rollback", Role::RedundantCause));
+    assert!(!is_latent_after_its_state("deploy", Role::Undecided));
+    assert!(!is_latent_after_its_state(Action::RestartApiservers.name(), Role::Cause));
+}
