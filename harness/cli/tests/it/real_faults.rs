@@ -337,7 +337,8 @@ step = [
         &["run", &file],
         &["to the failures: at 12:00:10 sleep on other is paused"],
     );
-    let told = "cause or worsen the failures: at 12:00:20 python3 on store is killed.";
+    let told = "tested Experiments show that these steps cause or worsen the failures: \
+                at 12:00:20 python3 on store is killed.";
     let page = super::shop::prints(&["explain", &file, "--cache", &cache], &[told]);
     assert!(!page.contains("pause fault ends"), "{page}");
 }

@@ -73,7 +73,8 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     let expected = [
         ", but in the first 10 s,",
         "timed out at cart, after 3 s.",
-        "cause or worsen the failures: at 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
+        "tested Experiments show that these steps cause or worsen the failures: \
+         at 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
         "rule bot triggers (journeys.visits.success < 0.2 for 8 s)",
         "assumed rule bot patches service/cart to set spec.selector.app = none; then the cart Service",
         "without rule bot (step.2=off)",
