@@ -51,7 +51,8 @@ jobs:
           # `api` reads the last release, and `install` clones the checkout.
           fetch-depth: 0
       - uses: ./.github/actions/setup
-      - run: .ci/release ${{ matrix.check }}
+      # The weekly run checks all random scenarios, and the others a part.
+      - run: .ci/release ${{ matrix.check == 'laws' && github.event_name == 'schedule' && 'laws=0..2000' || matrix.check }}
 
   # A tag such as v0.2.0 gets the four programs for each processor.
   programs:

@@ -23,6 +23,9 @@ const SEEDS: u64 = 500;
 const KINDS: &[Chaos] =
     &[Chaos::Kill, Chaos::Pause, Chaos::PowerLoss, Chaos::Partition, Chaos::LostReply];
 
+/// What `search_finds_the_bug` has printed in each release. Never edit these files.
+const STORED: [&str; 1] = [include_str!("../../stored/0be81dd9/benchmark.txt")];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Version {
     Faulty,
@@ -57,80 +60,77 @@ fn count(facts: &Shared<BTreeSet<String>>, prefix: &str) -> usize {
     facts.borrow().iter().filter(|fact| fact.starts_with(prefix)).count()
 }
 
-fn compare(builder: Builder, faults: usize, program: impl AsyncFn(Sim, Version) -> Result + Sync) {
-    let faulty = async |sim| program(sim, Version::Faulty).await;
-    let failure = builder.try_search(faulty).unwrap_err();
+/// Defines a module of tests for each program, given its cluster and the number of faults that its bug needs.
+macro_rules! programs {
+    ($($file:ident::$program:ident: $builder:expr, $faults:literal;)*) => {$(
+        mod $program {
+            use super::*;
+
+            #[test]
+            #[ignore = "slow"]
+            fn search_finds_the_bug() {
+                find(stringify!($program), &$builder, $faults, $file::$program);
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn fixed_version_passes_the_search() {
+                $builder.search(async |sim| $file::$program(sim, Version::Fixed).await);
+                print_sweep(stringify!($program), &$builder, $file::$program);
+            }
+
+            #[test]
+            fn schedules_of_earlier_releases_show_the_bug() {
+                replay_stored(stringify!($program), &$builder, $file::$program);
+            }
+        }
+    )*};
+}
+
+programs! {
+    one_fault::one_read_per_message: sim(), 0;
+    one_fault::transfer_without_transaction: sim().etcd(Etcd::members(1)), 1;
+    one_fault::retry_without_idempotency_key: sim(), 1;
+    one_fault::acknowledgement_before_sync: sim(), 1;
+    one_fault::lease_without_fencing: sim(), 1;
+    one_fault::request_without_timeout: sim(), 1;
+    one_fault::offset_committed_before_processing: sim(), 1;
+    two_faults::recovery_clears_its_journal_first: sim(), 2;
+    two_faults::outer_retry_changes_the_key: sim(), 2;
+    two_faults::failover_to_a_lagging_backup: sim(), 2;
+}
+
+trait Program: AsyncFn(Sim, Version) -> Result + Sync {}
+
+impl<F: AsyncFn(Sim, Version) -> Result + Sync> Program for F {}
+
+fn find(name: &str, builder: &Builder, faults: usize, program: impl Program) {
+    let failure = builder.try_search(async |sim| program(sim, Version::Faulty).await).unwrap_err();
     let report = failure.to_string();
     let found = report.lines().find(|line| line.starts_with("minimal schedule")).expect(&report);
     assert_eq!(failure.schedule().fault_count(), faults, "{report}");
-    builder.search(async |sim| program(sim, Version::Fixed).await);
-    let sweep = builder.try_sweep(0..SEEDS, faulty).err().map(|it| format!("run {}", it.seed + 1));
-    let name = std::thread::current().name().unwrap_or_default().to_owned();
-    println!(
-        "{name}\nsweep: {}\nsearch: {found}\n{}\n",
-        sweep.as_deref().unwrap_or("not found"),
-        failure.schedule()
-    );
+    let schedule = failure.schedule().to_string().replace('\n', "; ");
+    println!("\n{found}\n{name}: {schedule}");
 }
 
-#[test]
-#[ignore = "slow"]
-fn transfer_without_transaction() {
-    compare(sim().etcd(Etcd::members(1)), 1, one_fault::transfer_without_transaction);
+/// Prints how soon random chaos finds the bug.
+fn print_sweep(name: &str, builder: &Builder, program: impl Program) {
+    match builder.try_sweep(0..SEEDS, async |sim| program(sim, Version::Faulty).await) {
+        Ok(_) => println!("\nsweep does not find {name}"),
+        Err(failure) => println!("\nsweep finds {name} in run {}", failure.seed + 1),
+    }
 }
 
-#[test]
-#[ignore = "slow"]
-fn retry_without_idempotency_key() {
-    compare(sim(), 1, one_fault::retry_without_idempotency_key);
-}
-
-#[test]
-#[ignore = "slow"]
-fn acknowledgement_before_sync() {
-    compare(sim(), 1, one_fault::acknowledgement_before_sync);
-}
-
-#[test]
-#[ignore = "slow"]
-fn lease_without_fencing() {
-    compare(sim(), 1, one_fault::lease_without_fencing);
-}
-
-#[test]
-#[ignore = "slow"]
-fn request_without_timeout() {
-    compare(sim(), 1, one_fault::request_without_timeout);
-}
-
-#[test]
-#[ignore = "slow"]
-fn offset_committed_before_processing() {
-    compare(sim(), 1, one_fault::offset_committed_before_processing);
-}
-
-#[test]
-#[ignore = "slow"]
-fn one_read_per_message() {
-    compare(sim(), 0, one_fault::one_read_per_message);
-}
-
-#[test]
-#[ignore = "slow"]
-fn recovery_clears_its_journal_first() {
-    compare(sim(), 2, two_faults::recovery_clears_its_journal_first);
-}
-
-#[test]
-#[ignore = "slow"]
-fn outer_retry_changes_the_key() {
-    compare(sim(), 2, two_faults::outer_retry_changes_the_key);
-}
-
-#[test]
-#[ignore = "slow"]
-fn failover_to_a_lagging_backup() {
-    compare(sim(), 2, two_faults::failover_to_a_lagging_backup);
+fn replay_stored(name: &str, builder: &Builder, program: impl Program) {
+    let prefix = format!("{name}: ");
+    let lines = STORED.iter().flat_map(|file| file.lines());
+    let schedules = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(&prefix)));
+    assert!(!schedules.is_empty(), "no release has a schedule for {name}");
+    for schedule in schedules {
+        let pinned = builder.clone().schedule(schedule);
+        let failure = pinned.try_run(async |sim| program(sim, Version::Faulty).await).unwrap_err();
+        assert!(failure.message.contains("panicked"), "{schedule}: {failure}");
+    }
 }
 
 #[test]
