@@ -201,6 +201,20 @@ fn result_of_an_earlier_release_is_rechecked_but_cannot_show_what_is_new() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn stored_result_with_manifests_shows_what_is_fixed() {
+    let folder = Folder::new("old-against");
+    for name in ["fragile-shop.toml", "fragile-shop.yaml", "against.json"] {
+        let stored = format!("{}/tests/stored/0be81dd9/{name}", env!("CARGO_MANIFEST_DIR"));
+        std::fs::copy(stored, folder.path(name)).expect(name);
+    }
+    let check = "--only rollout:api --no-fixes --against against.json --fail-on new";
+    assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
+    replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
+    assert_eq!(search(&folder, check, "fixed", 0)["rechecked"][0]["status"], "fixed");
+}
+
+#[test]
 fn required_callee_is_a_target_before_an_optional_one() {
     let folder = fragile_shop();
     let ads = folder.read("fragile-shop.yaml").replace("web", "ads").replace(": api", ": aaa");

@@ -21,7 +21,8 @@ use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
 use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 6] = ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d"];
+const RELEASES: [&str; 7] =
+    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9"];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)

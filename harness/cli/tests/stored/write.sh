@@ -3,8 +3,9 @@
 #
 # Stores what a release of anatomy writes, for the tests of later releases, in the folders RELEASE
 # here and in ../releases. They must already have the inputs, with the keys that are new in the
-# release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml and the files that they
-# name here, and the scenarios bank, etcd, shop and machines there. Needs curl, jq and python3.
+# release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml, fragile-shop.toml and the
+# files that they name here, and the scenarios bank, etcd, shop and machines there.
+# Needs curl, jq and python3.
 set -eu
 here=$(dirname "$(realpath "$0")")
 stored=$here/$2 releases=$here/../releases/$2 root=$here/../../../..
@@ -14,7 +15,7 @@ trap 'rm -r "$work"' EXIT
 mkdir "$work/bin" && ln -s "$(realpath "$1")" "$work/bin/anatomy"
 export PATH=$work/bin:$PATH ANATOMY_STATE=$work/state ANATOMY_JOBS=1
 cd "$work"
-cp -r "$here/tiny.toml" "$stored"/{{anatomy,image,changes,upgrade,healthy}.toml,*.yaml,*.py} "$releases"/*.{toml,yaml} "$root"/tests/executables/{python,manifests} .
+cp -r "$here/tiny.toml" "$stored"/{{anatomy,image,changes,upgrade,healthy,fragile-shop}.toml,*.yaml,*.py} "$releases"/*.{toml,yaml} "$root"/tests/executables/{python,manifests} .
 cp "$root/harness/scenario/builtin/policies/zone-loss-9.toml" "$stored/policies.toml"
 
 for name in bank etcd shop machines; do anatomy run $name.toml --quiet --json "$releases/$name.json" || [ $? = 1 ]; done
@@ -46,6 +47,7 @@ cp "$(jq -r '.[-1].file' finds/tiny.json)" "$stored/find.toml"
 anatomy interactions healthy.toml --only power-loss:etcd-1,pause:etcd-2 --gap 5s --window 30s --confirm 1 --top 1 --budget 2 --cache pairs
 cp pairs/interactions/healthy/result.json "$stored/interactions.json"
 cp "$(jq -r '.cells[0].file' "$stored/interactions.json")" "$stored/pair.toml"
+anatomy interactions fragile-shop.toml --only rollout:api --window 40s --confirm 1 --cache pairs --json="$stored/against.json"
 
 # A recipe with each kind of change, as a worker receives and answers it.
 anatomy sweep tiny.toml --seeds 1..2 --out recipe.jsonl --through "sh -c 'tee question | \"\$@\"' sh" \

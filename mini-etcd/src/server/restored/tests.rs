@@ -30,6 +30,7 @@ fn backups_of_former_releases_and_of_this_one_restore_whole() {
         (fixture!("4fa67815/backup.db"), Some(1), fixture!("4fa67815/hash.json")),
         (fixture!("5541c591/backup.db"), Some(1), fixture!("5541c591/hash.json")),
         (fixture!("d660433d/backup.db"), Some(1), fixture!("d660433d/hash.json")),
+        (fixture!("0be81dd9/backup.db"), Some(1), fixture!("0be81dd9/hash.json")),
     ] {
         let answer: serde_json::Value = serde_json::from_slice(answer).unwrap();
         let again = restore(backup, Membership::default(), &config()).unwrap().database(1);
