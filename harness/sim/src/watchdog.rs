@@ -4,7 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
@@ -35,7 +35,14 @@ type Request = Box<dyn FnOnce() + Send>;
 struct Progress {
     polls: AtomicU64,
     running: AtomicUsize,
+    is_exempt: AtomicBool,
     processes: Lock<Vec<Identity>>,
+}
+
+impl Progress {
+    fn is_stalled_since(&self, polls: u64) -> bool {
+        self.polls.load(Relaxed) == polls && !self.is_exempt.load(Relaxed)
+    }
 }
 
 /// The run's side.
@@ -79,7 +86,7 @@ impl Watchdog {
             match self.requests.recv_timeout(INTERVAL) {
                 Ok(request) => request(),
                 Err(RecvTimeoutError::Disconnected) => return,
-                Err(RecvTimeoutError::Timeout) if polls == self.progress.polls.load(Relaxed) => {
+                Err(RecvTimeoutError::Timeout) if self.progress.is_stalled_since(polls) => {
                     elapsed += INTERVAL;
                     let running = self.progress.running.load(Relaxed);
                     let process = self.progress.processes.lock().get(running).cloned();
@@ -112,6 +119,11 @@ pub(crate) fn switch_to(process: Option<ProcessId>) {
         // Only this thread writes, so it needs no atomic addition.
         progress.polls.store(progress.polls.load(Relaxed) + 1, Relaxed);
     });
+}
+
+/// Sets whether the current poll may take any time.
+pub(crate) fn set_exempt(is_exempt: bool) {
+    with_watched(|watched| watched.progress.is_exempt.store(is_exempt, Relaxed));
 }
 
 /// Calls `f` on the watchdog's thread, which is outside the run. Returns `None` if there is none.

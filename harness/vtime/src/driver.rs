@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_sim::World;
+use harness_sim::program_driver::is_interrupted;
 use tokio::sync::oneshot;
+use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use crate::child::{Child, Rest};
@@ -31,6 +33,9 @@ pub trait Host: Send {
     /// Takes a line that the program has written to the file of [`ASSERTIONS`](crate::ASSERTIONS). The line is
     /// empty when a process opens the file, and an unfinished line is passed again when it has grown.
     fn report(&mut self, _line: &str) {}
+
+    /// Takes the unchanged output, with [`Launch::keep_output`].
+    fn take_bytes(&mut self, _bytes: &[u8]) {}
 
     /// Takes the reason why another run with the same seed can differ. It is a sentence without its subject.
     fn doubt(&mut self, reason: &str);
@@ -87,6 +92,12 @@ impl Child {
             self.scheduler.take_reports().iter().for_each(|line| host.report(line));
             for event in std::mem::take(&mut rest.events) {
                 host.take(event).await;
+            }
+            host.take_bytes(&rest.output);
+            if is_interrupted() {
+                // The next poll comes when the process resumes, if it ever does.
+                yield_now().await;
+                continue;
             }
             if host.inspect(self, &rest).await {
                 continue;

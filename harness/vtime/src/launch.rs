@@ -272,6 +272,13 @@ impl Launch {
         self
     }
 
+    /// Undoes [`Launch::own_address`], for a program that joins no interface.
+    #[doc(hidden)]
+    pub fn offline(&mut self) -> &mut Self {
+        self.has_own_address = false;
+        self
+    }
+
     /// Returns the program's `TMPDIR`.
     pub fn temporary_folder(&self) -> PathBuf {
         self.private().join(TEMPORARY)

@@ -8,13 +8,14 @@ mod message;
 
 use message::{DATAGRAM_MAX, Record, answer};
 
-fn resolve(name: &str) -> Vec<Record> {
-    match name.len() % 4 {
+fn resolve(name: &str) -> Option<Vec<Record>> {
+    Some(match name.len() % 5 {
         0 => Vec::new(),
         1 => vec![Record::Alias(format!("a{name}"))],
         2 => vec![Record::Service { port: 80, target: name.to_owned() }; 3],
-        _ => vec![Record::Address([10, 0, 0, 1].into()); name.len()],
-    }
+        3 => vec![Record::Address([10, 0, 0, 1].into()); name.len()],
+        _ => return None,
+    })
 }
 
 libfuzzer_sys::fuzz_target!(|query: &[u8]| {

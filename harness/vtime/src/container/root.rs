@@ -43,7 +43,7 @@ pub struct Root {
     /// Its folder in the store.
     name: PathBuf,
     /// The folders of the base, each with the places at which this process finds its files, the upper one first.
-    layers: Vec<(PathBuf, Vec<PathBuf>)>,
+    pub(super) layers: Vec<(PathBuf, Vec<PathBuf>)>,
     /// The same for the mounts on top of it.
     volumes: Vec<(PathBuf, Vec<PathBuf>)>,
     base_steps: Vec<Step>,
@@ -204,6 +204,17 @@ impl Root {
         self.add_volume(kind, self.store.inner_path(source), self.store.path(source), path)
     }
 
+    /// Mounts a read-only file with this text. It is removed with this file system.
+    ///
+    /// # Errors
+    /// The store is full, or the mount point cannot be created.
+    #[doc(hidden)]
+    pub fn add_file(&mut self, path: &Path, text: &str) -> io::Result<()> {
+        let name = self.name.join(format!("file-{}", self.volumes.len()));
+        self.store.write(&name, text, 0o644)?;
+        self.mount(&name, path, true)
+    }
+
     fn add_volume(
         &mut self,
         kind: Kind,
@@ -301,7 +312,7 @@ impl Root {
     }
 
     /// Returns the place at which this process may create a path. It is never a file of the machine.
-    fn own_place(&self, path: &Path) -> io::Result<PathBuf> {
+    pub(super) fn own_place(&self, path: &Path) -> io::Result<PathBuf> {
         let place = self.places(path).swap_remove(0);
         if place.starts_with(self.store.path("")) { Ok(place) } else { Err(Errno::ROFS.into()) }
     }

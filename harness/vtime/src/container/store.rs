@@ -29,6 +29,7 @@ pub struct Store {
     /// It is chosen at the first use, so that each fork of a run that has no files yet gets a folder of its own.
     name: OnceLock<String>,
     pub(crate) dates: Dates,
+    folders: AtomicU64,
 }
 
 impl Store {
@@ -44,7 +45,17 @@ impl Store {
                 FILE_SYSTEM.get_or_init(|| created)
             }
         };
-        Ok(Store { file_system, name: OnceLock::new(), dates: Dates::default() })
+        Ok(Store {
+            file_system,
+            name: OnceLock::new(),
+            dates: Dates::default(),
+            folders: AtomicU64::new(0),
+        })
+    }
+
+    /// Returns a name that no earlier call has returned.
+    pub(crate) fn new_name(&self) -> String {
+        self.folders.fetch_add(1, Relaxed).to_string()
     }
 
     /// Returns the name of its folder, and creates that. Forks of this process count on from the same number.

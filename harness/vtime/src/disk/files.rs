@@ -51,7 +51,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Visits a path and all below it, each folder before its content.
-pub(super) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
+pub(crate) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
     let Ok(found) = path.symlink_metadata() else { return };
     visit(path, &found);
     if found.is_dir() {

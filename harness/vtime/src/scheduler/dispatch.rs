@@ -57,7 +57,9 @@ impl Scheduler {
             Some(name) if !is_followed => self.execute(index, name, call.arguments),
             _ => Ok(CONTINUE),
         };
+        self.threads[index].is_postponed = matches!(effect, Ok(Effect::Postponed));
         match effect {
+            Ok(Effect::Postponed) => {}
             Err(Errno::MFILE) => {
                 self.doubt("exhausted anatomy's own open file limit (`ulimit -Hn`)");
                 self.release(index, Reply::Fail(Errno::MFILE));

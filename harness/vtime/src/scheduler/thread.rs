@@ -26,6 +26,8 @@ pub(super) struct Thread {
     pub is_signalled: bool,
     /// Whether no signal was pending at the last look, and none can have arrived since.
     pub has_no_signal: AtomicBool,
+    /// Whether its present call was [postponed](super::syscalls::Effect::Postponed).
+    pub is_postponed: bool,
     /// Whether it has called `exit`, which leaves the other threads alone.
     pub is_leaving: bool,
     /// The call and the deadline of a wait that goes on if the kernel makes the call `restart_syscall`.
@@ -139,6 +141,7 @@ impl Thread {
             haste: 0,
             is_signalled: false,
             has_no_signal: AtomicBool::new(false),
+            is_postponed: false,
             is_leaving: false,
             suspended: None,
             withdrawn: None,

@@ -15,7 +15,7 @@ use super::ready::Part;
 use super::relay::Inbox;
 use super::socket::{Attempt, Role, inode_of};
 use super::stack::{FILLER, Stack};
-use super::{address, devices, dns, local};
+use super::{Neighbours, address, devices, dns, local};
 use crate::calls::Call;
 use crate::process::Process;
 
@@ -235,11 +235,16 @@ impl Stack {
         let local = self.bind_anywhere(number)?;
         self.bind(number, local)?;
         let outer = SocketAddr::from((self.ip, local.port()));
+        let inner = SocketAddr::from((Ipv4Addr::LOCALHOST, local.port()));
+        let shares_loopback = self.neighbours == Neighbours::Host;
         let socket = self.socket(number);
         socket.role = Role::Listening(VecDeque::new());
-        if socket.covers(outer) {
-            self.open_port(local.port()).inspect_err(|_| self.socket(number).role = Role::Idle)?;
-        }
+        let address = match socket.covers(outer) {
+            true => outer,
+            false if shares_loopback && socket.covers(inner) => inner,
+            false => return Ok(()),
+        };
+        self.open_port(address).inspect_err(|_| self.socket(number).role = Role::Idle)?;
         Ok(())
     }
 
@@ -311,19 +316,21 @@ impl Stack {
         (socket.local, socket.peer) = (Some(from), Some(to));
         socket.attempt = Some(if is_blocking { Attempt::Blocking } else { Attempt::InProgress });
         let directory = self.network.directory.clone();
-        let is_within = |ip: std::net::IpAddr| {
-            ip.is_loopback() || self.is_local(ip) && !directory.has_shared_addresses()
+        let is_within = |to: SocketAddr| match to.ip().is_loopback() {
+            true => self.neighbours == Neighbours::None || self.has_listener(to),
+            false => self.is_local(to.ip()) && !directory.has_shared_addresses(),
         };
-        let result = if is_within(to.ip()) {
+        let result = if is_within(to) {
             self.connect_within(from, to)
-        } else if self.is_name_server(to, None) {
+        } else if !to.ip().is_loopback() && self.is_name_server(to, None) {
             let [client, server] = local::pair(from, to);
             let ip = self.ip;
-            self.tasks.spawn(dns::serve(server, move |name| directory.resolve_at(ip, to, name)));
+            let network = self.network.clone();
+            self.tasks.spawn(dns::serve(server, move |name| network.look_up(ip, to, name)));
             Ok(client)
         } else {
             match directory.route(self.ip, to) {
-                Some(target) if is_within(target.ip()) => self.connect_within(from, target),
+                Some(target) if is_within(target) => self.connect_within(from, target),
                 Some(target) => {
                     net::send(&request.theirs, &self.buffer[..FILLER], AT_ONCE)?;
                     let env = self.env.clone();

@@ -11,7 +11,10 @@ pub(super) use message::{DATAGRAM_MAX, answer};
 pub(super) const PORT: u16 = 53;
 
 /// Answers the queries of a TCP connection, each after its length.
-pub(super) async fn serve(mut stream: Box<dyn Stream>, resolve: impl Fn(&str) -> Vec<Record>) {
+pub(super) async fn serve(
+    mut stream: Box<dyn Stream>,
+    resolve: impl Fn(&str) -> Option<Vec<Record>>,
+) {
     while let Ok(length) = stream.read_u16().await {
         let mut query = vec![0; length.into()];
         let answer = match stream.read_exact(&mut query).await {
@@ -33,15 +36,16 @@ mod tests {
 
     use super::*;
 
-    fn resolve(name: &str) -> Vec<Record> {
+    fn resolve(name: &str) -> Option<Vec<Record>> {
         let address = Record::Address([10, 0, 0, 1].into());
-        match name {
+        Some(match name {
+            "fails" => return None,
             "one" => vec![address],
             "many" => vec![address; 100],
             "alias" => vec![Record::Alias("ONE.".to_owned())],
             "loop" => vec![Record::Alias("loop".to_owned())],
             _ => Vec::new(),
-        }
+        })
     }
 
     fn query(label: &str, kind: u8) -> Vec<u8> {
@@ -57,6 +61,7 @@ mod tests {
             ("one", aaaa, RCODE::NoError, 0),
             ("one", tlsa, RCODE::NoError, 0),
             ("none", a, RCODE::NameError, 0),
+            ("fails", a, RCODE::ServerFailure, 0),
             ("alias", a, RCODE::NoError, 2),
             ("loop", a, RCODE::NoError, 8),
             ("many", a, RCODE::NoError, 30),

@@ -12,7 +12,7 @@ use harness_env::Lock;
 pub(super) enum Part {
     Socket(u64),
     /// A port of the `Env`, for TCP and for UDP.
-    Listener(u16),
+    Listener(std::net::SocketAddr),
     Outlet(u16),
 }
 

@@ -141,7 +141,7 @@ impl Stack {
         let target = if self.is_local(to.ip()) {
             Some(to)
         } else if self.is_name_server(to, former) {
-            let resolve = |name: &str| self.network.directory.resolve_at(self.ip, to, name);
+            let resolve = |name: &str| self.network.look_up(self.ip, to, name);
             if let Some(answer) = dns::answer(&bytes, dns::DATAGRAM_MAX, &resolve) {
                 self.enqueue([to, from], answer);
             }

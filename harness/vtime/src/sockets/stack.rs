@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::link::{AT_ONCE, End, Link, drain, errno};
 use super::ready::{Part, Ready};
 use super::socket::{Attempt, Role, Socket, inode_of};
-use super::{Network, Origin, local};
+use super::{Neighbours, Network, Origin, local};
 use crate::process::Process;
 
 /// The default of `ip_local_port_range`.
@@ -42,6 +42,7 @@ pub(super) struct Stack {
     pub env: Env,
     pub network: Network,
     pub ip: Ipv4Addr,
+    pub neighbours: Neighbours,
     pub tasks: Tasks,
     pub ready: Arc<Ready>,
     /// The sockets that each pump polls, because no event says when they can go on.
@@ -59,8 +60,8 @@ pub(super) struct Stack {
     pub numbers: BTreeMap<u64, u64>,
     next_number: u64,
     next_port: u16,
-    /// The listeners of the `Env`, by their ports.
-    listeners: BTreeMap<u16, Accepting>,
+    /// The listeners of the `Env`, by their addresses.
+    listeners: BTreeMap<SocketAddr, Accepting>,
     /// Its ports of UDP.
     pub outlets: BTreeMap<u16, Box<dyn DatagramPort>>,
     /// The sockets of UDP that have had an error lately.
@@ -71,13 +72,14 @@ pub(super) struct Stack {
 }
 
 impl Stack {
-    pub fn new(env: Env, network: Network) -> Self {
+    pub fn new(env: Env, network: Network, neighbours: Neighbours) -> Self {
         let IpAddr::V4(ip) = env.ip() else { panic!("{} is not an IPv4 address", env.ip()) };
         Stack {
             tasks: env.tasks(),
             env,
             network,
             ip,
+            neighbours,
             ready: Arc::default(),
             stalled: BTreeSet::new(),
             children: Vec::new(),
@@ -170,12 +172,10 @@ impl Stack {
     }
 
     /// Listens on a port of the `Env`, unless we do so already.
-    pub fn open_port(&mut self, port: u16) -> Result<(), Errno> {
-        if !self.listeners.contains_key(&port) {
+    pub fn open_port(&mut self, address: SocketAddr) -> Result<(), Errno> {
+        if !self.listeners.contains_key(&address) {
             // The simulator keeps the port for a connection of an earlier program that still has bytes to send.
-            let is_left = |it: &Socket| {
-                it.events.contains(EventFlags::HUP) && it.covers((self.ip, port).into())
-            };
+            let is_left = |it: &Socket| it.events.contains(EventFlags::HUP) && it.covers(address);
             let left = self.sockets.iter().filter(|(_, it)| is_left(it)).map(|(number, _)| *number);
             for number in left.collect::<Vec<_>>() {
                 if let Role::Connected(link) =
@@ -186,10 +186,14 @@ impl Stack {
                 self.end(number, true);
             }
             let env = self.env.clone();
-            let accepting = async move { accept(env.listen_port(port).await?).await };
-            self.listeners.insert(port, Box::pin(accepting));
+            let accepting = async move { accept(env.listen(address).await?).await };
+            self.listeners.insert(address, Box::pin(accepting));
         }
-        self.poll_port(port).map(drop)
+        self.poll_port(address).map(drop)
+    }
+
+    pub fn has_listener(&self, address: SocketAddr) -> bool {
+        self.sockets.values().any(|socket| socket.is_listening() && socket.covers(address))
     }
 
     /// Connects to a listener of this interface.
@@ -220,7 +224,7 @@ impl Stack {
                 last = Some(part);
                 has_moved |= match part {
                     Part::Socket(number) => self.poll_socket(number),
-                    Part::Listener(port) => self.poll_port(port) == Ok(true),
+                    Part::Listener(address) => self.poll_port(address) == Ok(true),
                     Part::Outlet(port) => self.poll_outlet(port),
                 };
             }
@@ -337,11 +341,9 @@ impl Stack {
         }
         if let Role::Listening(queue) = std::mem::replace(&mut socket.role, Role::Ended) {
             queue.into_iter().for_each(Stream::close_with_reset);
-            let is_wanted = |port: u16| {
-                let address = SocketAddr::from((self.ip, port));
-                self.sockets.values().any(|it| it.is_listening() && it.covers(address))
-            };
-            self.listeners.retain(|port, _| is_wanted(*port));
+            let mut listeners = std::mem::take(&mut self.listeners);
+            listeners.retain(|address, _| self.has_listener(*address));
+            self.listeners = listeners;
         }
         if let Some(port) = socket.local.map(|it| it.port()).filter(|_| socket.is_udp) {
             self.close_outlet(port);
@@ -357,14 +359,14 @@ impl Stack {
     }
 
     /// Takes the connections of a port of the `Env`. Returns whether there were any.
-    fn poll_port(&mut self, port: u16) -> Result<bool, Errno> {
-        let (mut has_accepted, waker) = (false, self.ready.waker(Part::Listener(port)));
-        while let Some(accepting) = self.listeners.get_mut(&port)
+    fn poll_port(&mut self, address: SocketAddr) -> Result<bool, Errno> {
+        let (mut has_accepted, waker) = (false, self.ready.waker(Part::Listener(address)));
+        while let Some(accepting) = self.listeners.get_mut(&address)
             && let Poll::Ready(result) = accepting.as_mut().poll(&mut Context::from_waker(&waker))
         {
-            self.listeners.remove(&port);
+            self.listeners.remove(&address);
             let (stream, listener) = result.map_err(|error| errno(&error))?;
-            self.listeners.insert(port, Box::pin(accept(listener)));
+            self.listeners.insert(address, Box::pin(accept(listener)));
             has_accepted |= self.offer(stream).is_ok();
         }
         Ok(has_accepted)

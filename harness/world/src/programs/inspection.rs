@@ -41,13 +41,14 @@ impl Programs {
     /// Copies the disks to `directory/disks`, and the pods' volumes to `directory/volumes`.
     pub fn export_disks(&self, directory: &Path) -> io::Result<()> {
         let (world, state) = (self.0.world, self.0.state.lock());
-        for (name, machine) in &state.machines {
-            if machine.has_lost_power(world, name) {
+        for (name, known) in &state.machines {
+            let disk = &known.machine.disk;
+            if known.has_lost_power(world, name) {
                 // Show the disk as the next boot would find it.
                 let boot = world.boot(name) + u64::from(!world.has_power(name));
-                machine.disk.lose_power(power_loss_seed(world, name, boot))?;
+                disk.lose_power(power_loss_seed(world, name, boot))?;
             }
-            export_files(&machine.disk.path(), &directory.join("disks").join(name))?;
+            export_files(&disk.path(), &directory.join("disks").join(name))?;
         }
         let mut volumes = state.runtime.iter().flat_map(Runtime::volumes);
         volumes

@@ -5,29 +5,18 @@
 
 use std::collections::btree_map::Entry;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-use harness_env::Env;
-use harness_env::disk::{File, Open};
 use harness_scenario::internal::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_sim::World;
-use harness_vtime::{Disk, Interface, Loss};
+use harness_vtime::{Interface, Loss, Machine};
 use tokio::sync::watch;
 
 use super::{Programs, Role, Spec};
 use crate::base::unit::Unit;
-use crate::base::wording::join_names;
 
-/// The pause before a machine tries its failing disk again.
-const RETRY: Duration = Duration::from_secs(1);
-/// The most files that an event names.
-const FILES_MAX: usize = 3;
-
-pub(super) struct Machine {
-    pub disk: Disk,
+pub(super) struct MachineState {
+    pub machine: Machine,
     /// Whether it has lost an earlier disk.
     pub is_replaced: bool,
     /// How often a fault has damaged a file.
@@ -36,9 +25,9 @@ pub(super) struct Machine {
     boot: Option<(u64, watch::Receiver<Option<Interface>>)>,
 }
 
-impl Machine {
-    fn new(disk: Disk, is_replaced: bool) -> Self {
-        Machine { disk, is_replaced, damages: 0, boot: None }
+impl MachineState {
+    fn new(machine: Machine, is_replaced: bool) -> Self {
+        MachineState { machine, is_replaced, damages: 0, boot: None }
     }
 
     /// Returns whether its power was lost after its last boot.
@@ -56,14 +45,14 @@ impl Programs {
     }
 
     /// Boots a machine, unless that is done since its last power loss.
-    pub(super) async fn boot(&self, name: &str) -> (Disk, Interface) {
-        let (disk, mut interface) = match self.begin_boot(name) {
+    pub(super) async fn boot(&self, name: &str) -> (Machine, Interface) {
+        let (machine, mut interface) = match self.begin_boot(name) {
             Ok(begun) => begun,
             Err(error) => self.fail(format!("cannot prepare the disk of {name}: {error}")).await,
         };
         let interface = interface.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
         match interface {
-            Some(interface) => (disk, interface),
+            Some(interface) => (machine, interface),
             // The power is lost again, which ends the caller too.
             None => std::future::pending().await,
         }
@@ -71,35 +60,38 @@ impl Programs {
 
     /// Gives a machine without power an empty disk.
     pub fn replace_disk(&self, name: &str) {
-        let Ok(disk) = self.0.surroundings.disk() else { return };
-        let old = self.0.state.lock().machines.insert(name.to_owned(), Machine::new(disk, true));
+        let Ok(machine) = self.0.surroundings.machine() else { return };
+        let old =
+            self.0.state.lock().machines.insert(name.to_owned(), MachineState::new(machine, true));
         drop(old);
     }
 
-    fn begin_boot(&self, name: &str) -> io::Result<(Disk, watch::Receiver<Option<Interface>>)> {
+    fn begin_boot(&self, name: &str) -> io::Result<(Machine, watch::Receiver<Option<Interface>>)> {
         let (world, machines) = (self.0.world, &mut self.0.state.lock().machines);
-        let machine = match machines.entry(name.to_owned()) {
+        let state = match machines.entry(name.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => new.insert(Machine::new(self.0.surroundings.disk()?, false)),
+            Entry::Vacant(new) => {
+                new.insert(MachineState::new(self.0.surroundings.machine()?, false))
+            }
         };
         let boot = world.boot(name);
-        let loss = match &machine.boot {
+        let loss = match &state.boot {
             Some((known, interface)) if *known == boot => {
-                return Ok((machine.disk.clone(), interface.clone()));
+                return Ok((state.machine.clone(), interface.clone()));
             }
-            Some(_) => machine.disk.lose_power(power_loss_seed(world, name, boot))?,
+            Some(_) => state.machine.disk.lose_power(power_loss_seed(world, name, boot))?,
             None => Loss::default(),
         };
         let (sender, interface) = watch::channel(None);
-        let (disk, network) = (machine.disk.clone(), self.0.surroundings.network_in(world));
+        let (machine, network) = (state.machine.clone(), self.0.surroundings.network_in(world));
         world.start(name, "kernel", move |env| async move {
             log_loss(&env.identity().machine, &loss);
-            disk.connect(&env, device(&env).await);
+            machine.connect(&env).await;
             sender.send_replace(Some(network.attach(&env)));
             std::future::pending().await
         });
-        machine.boot = Some((boot, interface.clone()));
-        Ok((machine.disk.clone(), interface))
+        state.boot = Some((boot, interface.clone()));
+        Ok((state.machine.clone(), interface))
     }
 }
 
@@ -121,47 +113,9 @@ fn program_name(command: &str) -> Option<&str> {
         .then_some(name)
 }
 
-/// Opens a file of the simulated disk, which then has the latency and the faults for the real one.
-async fn device(env: &Env) -> Arc<dyn File> {
-    let (disk, path) = (env.disk(), Path::new("device"));
-    let create = || async {
-        disk.create_dir_all(Path::new("")).await?;
-        let file = disk.open(path, Open::OrCreate).await?;
-        file.sync().await?;
-        disk.sync_dir(Path::new("")).await.map(|()| file)
-    };
-    loop {
-        if let Ok(file) = disk.open(path, Open::Existing).await {
-            return file;
-        } else if let Ok(file) = create().await {
-            return file;
-        }
-        tokio::time::sleep(RETRY).await;
-    }
-}
-
 pub(super) fn log_loss(machine: &str, loss: &Loss) {
-    let files = |what: &str, paths: &[PathBuf]| match paths.len() {
-        0 => None,
-        1..=FILES_MAX => {
-            let names: Vec<String> = paths.iter().map(|it| it.display().to_string()).collect();
-            Some(format!("{what} {}", join_names(&names)))
-        }
-        count => Some(format!("{what} {count} files")),
-    };
-    let names = match loss.names {
-        0 => None,
-        1 => Some("one creation, renaming or removal of a file".to_owned()),
-        count => Some(format!("{count} creations, renamings or removals of files")),
-    };
-    let parts = [
-        files("the unsynced writes to", &loss.lost),
-        files("a part of the unsynced writes to", &loss.torn),
-        names,
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
-    if !parts.is_empty() {
-        tracing::info!(kind = DISK_WRITES_LOST, "{machine} has lost {}", parts.join("; "));
+    if let Some(text) = loss.describe(machine) {
+        tracing::info!(kind = DISK_WRITES_LOST, "{text}");
     }
 }
 

@@ -12,7 +12,6 @@
 //! * `inspection`: disk copies and the user's commands when a run has stopped
 //! * `traffic`: their calls of simulated pods; `idle_parts`: the objects and keys that have no effect beside them
 
-pub(crate) mod ansi;
 mod api_writes;
 mod assertions;
 mod command;
@@ -74,7 +73,7 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    machines: BTreeMap<String, machine::Machine>,
+    machines: BTreeMap<String, machine::MachineState>,
     /// The supervised program of each machine, for traps.
     supervised: BTreeMap<String, trap::Inbox>,
     /// By the label of a supervised program.

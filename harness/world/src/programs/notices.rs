@@ -38,7 +38,7 @@ impl Containers {
             match notices.recv().await.expect("the runtime has a sender") {
                 Notice::Line(container, _, line) => {
                     tracing::info!(kind = "program.output", container = container.label, "{line}");
-                    let line = super::ansi::strip(&line).into_owned();
+                    let line = harness_vtime::ansi::strip(&line).into_owned();
                     let lines = &mut self.0.entry(container.name.clone()).or_default().lines;
                     lines.extend(Some(line).filter(|it| !it.trim().is_empty()));
                     lines.drain(..lines.len().saturating_sub(LINES_SHOWN));

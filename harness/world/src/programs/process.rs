@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use harness_env::Env;
-use harness_vtime::{Child, Disk, Event, Exit, Host, Launch, Points, Rest};
+use harness_vtime::{Child, Event, Exit, Host, Launch, Points, Rest, ansi};
 
 use super::command::Container;
 use super::trap::Traps;
-use super::{Programs, Role, Shared, Spec, ansi};
+use super::{Programs, Role, Shared, Spec};
 
 /// The number of lines that are kept for a message. The traceback of a crash can be long.
 const LINES_MAX: usize = 500;
@@ -196,11 +196,11 @@ impl Programs {
 
     /// Starts a program. Also returns the container of another one, if it runs in that.
     pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> (Child, Option<Container>) {
-        let (disk, interface) = self.boot(&env.identity().machine).await;
+        let (machine, interface) = self.boot(&env.identity().machine).await;
         loop {
             let container =
                 self.container(&env.identity().machine).filter(|_| spec.role == Role::Command);
-            let launch = self.prepare(env, spec, &disk, container.as_ref()).await;
+            let launch = self.prepare(env, spec, &machine, container.as_ref()).await;
             match launch.spawn_in(self.0.world).await {
                 Ok(mut child) => {
                     child.join(&interface);
@@ -216,12 +216,12 @@ impl Programs {
         &self,
         env: &Env,
         spec: &Spec,
-        disk: &Disk,
+        machine: &harness_vtime::Machine,
         container: Option<&Container>,
     ) -> Launch {
-        let (machine, interior) =
-            (&env.identity().machine, container.map(|it| it.interior.clone()));
-        let mut launch = match self.0.surroundings.launch(spec, (machine, disk), interior) {
+        let name = &env.identity().machine;
+        let interior = container.map(|container| container.interior.clone());
+        let mut launch = match self.0.surroundings.launch(spec, name, machine, interior) {
             Ok(launch) => launch,
             Err(why) => self.fail(why).await,
         };

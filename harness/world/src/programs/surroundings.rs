@@ -5,7 +5,6 @@ use std::ffi::{OsStr, OsString};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
@@ -15,7 +14,7 @@ use harness_scenario::internal::commands;
 use harness_scenario::outcome::history::History;
 use harness_sim::World;
 use harness_vtime::{
-    ASSERTIONS, Base, Directory, Disk, Interior, Isolation, Launch, Network, Record, Root, Store,
+    ASSERTIONS, Base, Directory, Interior, Isolation, Launch, Machine, Network, Record, Root, Store,
 };
 
 use super::{Role, Spec};
@@ -27,8 +26,6 @@ const GIVEN: &str = "/programs";
 const HISTORY: &str = "/history.json";
 /// The folders that end the `PATH`.
 const STANDARD: [&str; 2] = ["/usr/bin", "/bin"];
-/// Every address outside of a machine answers queries for names.
-const RESOLVER: &str = "nameserver 10.255.255.53\n";
 
 pub(super) struct Surroundings {
     pub network: Network,
@@ -39,7 +36,8 @@ pub(super) struct Surroundings {
     users: BTreeMap<String, [u32; 2]>,
     files: BTreeMap<String, String>,
     addresses: Arc<Addresses>,
-    folders: AtomicU64,
+    /// The text of `/etc/hosts`.
+    hosts: String,
 }
 
 struct Addresses {
@@ -103,8 +101,6 @@ impl Surroundings {
         let hosts = addresses.iter().map(|(name, ip)| format!("{ip} {name}\n"));
         let hosts: String = ["127.0.0.1 localhost\n".to_owned()].into_iter().chain(hosts).collect();
         let prepare = || {
-            store.write("hosts", hosts, 0o644)?;
-            store.write("resolv.conf", RESOLVER, 0o644)?;
             store.create_folder("programs", 0o755)?;
             settings
                 .programs()
@@ -119,10 +115,7 @@ impl Surroundings {
             .programs()
             .flat_map(|(_, path)| [Some(path.to_owned()), path.canonicalize().ok()]);
         let needed: Vec<PathBuf> = given.flatten().chain(folders.clone()).collect();
-        let fixed =
-            [("HOME", Disk::PATH), ("LANG", "C.UTF-8"), ("PYTHONUNBUFFERED", "1"), ASSERTIONS];
-        let mut variables: BTreeMap<_, OsString> =
-            fixed.map(|(name, it)| (name.to_owned(), it.into())).into();
+        let mut variables = BTreeMap::from([(ASSERTIONS.0.to_owned(), ASSERTIONS.1.into())]);
         variables.insert("PATH".to_owned(), std::env::join_paths(folders).unwrap_or(own));
         let used = settings.iter().filter(|(name, _)| scenario.parameters.contains(*name));
         variables.extend(used.map(|(name, it)| (commands::variable(name), it.to_string().into())));
@@ -145,7 +138,7 @@ impl Surroundings {
             users,
             files: scenario.commands.files.clone(),
             addresses,
-            folders: AtomicU64::new(0),
+            hosts,
         })
     }
 
@@ -155,14 +148,13 @@ impl Surroundings {
         self.network.clone()
     }
 
-    /// Creates a disk with the files of the scenario.
-    pub fn disk(&self) -> io::Result<Disk> {
-        let disk = Disk::new(self.store.clone(), self.new_folder())?;
+    /// Creates a machine whose disk has the files of the scenario.
+    pub fn machine(&self) -> io::Result<Machine> {
+        let machine = Machine::new(&self.store)?;
         for (name, text) in &self.files {
-            let path = disk.path().join(name);
-            self.store.write(path, text, if text.starts_with("#!") { 0o755 } else { 0o644 })?;
+            machine.write_file(Path::new(name), text.as_bytes())?;
         }
-        Ok(disk)
+        Ok(machine)
     }
 
     pub fn write_history(&self, history: &History) -> io::Result<()> {
@@ -181,17 +173,17 @@ impl Surroundings {
     pub fn launch(
         &self,
         spec: &Spec,
-        (machine, disk): (&str, &Disk),
+        name: &str,
+        machine: &Machine,
         container: Option<Interior>,
     ) -> Result<Launch, String> {
-        let mut launch =
-            Launch::new(&spec.words, &Isolation::Namespaces).map_err(|it| it.to_string())?;
+        let mut launch = machine.launch(&spec.words, name).map_err(|error| error.to_string())?;
         let program = PathBuf::from(&spec.words[0]);
         if let Some(container) = container {
             launch.inside(container, program);
         } else {
-            let ids = self.users.get(machine).copied().unwrap_or_default();
-            let root = self.root(disk, ids[0] == 0).and_then(|mut root| {
+            let ids = self.users.get(name).copied().unwrap_or_default();
+            let root = self.root(machine, ids[0] == 0).and_then(|mut root| {
                 if spec.role == Role::Check {
                     // A read-only mount would not update the access time.
                     root.mount(Path::new("history"), Path::new(HISTORY), false)?;
@@ -201,35 +193,24 @@ impl Surroundings {
             let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
             launch.root(Arc::new(root), ids, program);
         }
-        launch.directory(Disk::PATH);
-        launch.own_address().hostname(machine).disk(disk.clone()).shuffle_threads().env_clear();
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
-        launch.env("MACHINE", machine).env("NUMBER", spec.number.to_string());
+        launch.env("MACHINE", name).env("NUMBER", spec.number.to_string());
         if spec.role == Role::Check {
             launch.env("HISTORY", HISTORY);
         }
-        if let Some((_, ip)) = self.addresses.machines.iter().find(|(name, _)| name == machine) {
+        if let Some((_, ip)) = self.addresses.machines.iter().find(|(known, _)| known == name) {
             launch.address(*ip).env("ADDRESS", ip.to_string());
         }
         Ok(launch)
     }
 
-    fn root(&self, disk: &Disk, is_privileged: bool) -> io::Result<Root> {
-        let mut root = Root::new(self.store.clone(), self.new_folder(), &self.base)?;
+    fn root(&self, machine: &Machine, is_privileged: bool) -> io::Result<Root> {
+        let mut root = machine.root(&self.base, &self.hosts)?;
         if is_privileged {
             root.copy_kernel_settings(None, true)?;
         }
-        disk.mount(&mut root)?;
-        for (source, path) in
-            [("hosts", "/etc/hosts"), ("resolv.conf", "/etc/resolv.conf"), ("programs", GIVEN)]
-        {
-            root.mount(Path::new(source), Path::new(path), true)?;
-        }
+        root.mount(Path::new("programs"), Path::new(GIVEN), true)?;
         Ok(root)
-    }
-
-    fn new_folder(&self) -> String {
-        self.folders.fetch_add(1, Ordering::Relaxed).to_string()
     }
 }
 

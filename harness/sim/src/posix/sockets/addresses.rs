@@ -16,6 +16,7 @@ use super::socket::{Socket, State};
 use super::table::{Id, Table, with_table};
 use crate::posix::{Result, is_inside, with_system};
 use crate::process_state::{ProcessId, is_alive};
+use crate::program_driver::is_driving;
 use crate::socket_abi::address::covers;
 use crate::state::with_state;
 use crate::tcp::socket::has_listener;
@@ -41,7 +42,8 @@ pub(super) struct Pair {
 
 /// Returns the wire address for a connection through an `Env`.
 pub(crate) fn route(process: ProcessId, from: IpAddr, to: SocketAddr) -> io::Result<SocketAddr> {
-    if !is_inside() {
+    // A real program applies the cluster's routes itself, but shares its host's loopback.
+    if !(is_inside() || is_driving() && to.ip().is_loopback()) {
         return Ok(to);
     }
     let target = with_table(|table| table.route(process, from, to));

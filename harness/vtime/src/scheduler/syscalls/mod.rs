@@ -63,6 +63,8 @@ pub(super) enum Effect {
     },
     /// The call would wait in real time.
     Refuse(String),
+    /// A fault has stopped the program before the call. It executes again if the program resumes.
+    Postponed,
 }
 
 pub(super) const CONTINUE: Effect = Effect::Reply(Reply::Continue);

@@ -49,12 +49,11 @@ impl Record {
     }
 }
 
+/// Returns the records of a name, or `None` if the server fails.
+type Resolve<'a> = dyn Fn(&str) -> Option<Vec<Record>> + 'a;
+
 /// Returns the response to a message, or `None` if it is not a query. `size_max` is at least [`DATAGRAM_MAX`].
-pub fn answer(
-    query: &[u8],
-    size_max: usize,
-    resolve: &dyn Fn(&str) -> Vec<Record>,
-) -> Option<Vec<u8>> {
+pub fn answer(query: &[u8], size_max: usize, resolve: &Resolve<'_>) -> Option<Vec<u8>> {
     if header_buffer::has_flags(query, PacketFlag::RESPONSE).ok()? {
         return None;
     }
@@ -107,12 +106,14 @@ fn question(query: &[u8]) -> Option<Question<'static>> {
 /// Adds the records that answer a question, after the aliases that lead to them.
 fn look_up<'a>(
     question: &Question<'a>,
-    resolve: &dyn Fn(&str) -> Vec<Record>,
+    resolve: &Resolve<'_>,
     answers: &mut Vec<ResourceRecord<'a>>,
 ) -> RCODE {
     let mut owner = question.qname.clone();
     for _ in 0..ALIASES_MAX {
-        let records = resolve(&owner.to_string().to_ascii_lowercase());
+        let Some(records) = resolve(&owner.to_string().to_ascii_lowercase()) else {
+            return RCODE::ServerFailure;
+        };
         if records.is_empty() {
             return RCODE::NameError;
         }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 const ESCAPE: char = '\x1b';
 
 /// Returns `line` without its ECMA-48 escape sequences.
-pub(crate) fn strip(line: &str) -> Cow<'_, str> {
+pub fn strip(line: &str) -> Cow<'_, str> {
     let Some((first, rest)) = line.split_once(ESCAPE) else { return line.into() };
     let texts = rest.split(ESCAPE).map(|piece| {
         let end = match piece.split_at_checked(1) {

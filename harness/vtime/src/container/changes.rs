@@ -1,0 +1,40 @@
+//! The files that containers have written to their root file system, outside of all mounts.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::root::Root;
+use crate::disk::walk;
+
+/// The directories that a boot empties.
+const VOLATILE: [&str; 3] = ["/dev/shm", "/run", "/tmp"];
+
+impl Root {
+    /// Empties the directories that do not survive a reboot.
+    #[doc(hidden)]
+    pub fn reboot(&self) {
+        for place in VOLATILE.iter().filter_map(|path| self.own_place(Path::new(path)).ok()) {
+            for entry in fs::read_dir(place).into_iter().flatten().flatten() {
+                _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
+            }
+        }
+    }
+
+    /// Returns the first path of a file that a container has written outside of its mounts.
+    #[doc(hidden)]
+    pub fn written_file(&self) -> Option<PathBuf> {
+        let mut written = Vec::new();
+        for (top, places) in &self.layers {
+            let upper = &places[0];
+            if upper.starts_with(self.store.path("")) {
+                walk(upper, &mut |path, found| {
+                    // Mount points are empty.
+                    if found.is_file() && found.len() > 0 {
+                        written.extend(path.strip_prefix(upper).map(|rest| top.join(rest)));
+                    }
+                });
+            }
+        }
+        written.into_iter().min()
+    }
+}
