@@ -2,6 +2,7 @@
 //!
 //! The `tempfile` crate draws its names from `fastrand`, which the seed controls inside a run.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use harness_env::Lock;
 use harness_sim::posix::unsimulated;
 
 use crate::Sim;
@@ -18,22 +20,42 @@ pub(crate) static PARENT: OnceLock<PathBuf> = OnceLock::new();
 
 /// A directory that is created on first use, and removed when it is dropped.
 #[derive(Default)]
-pub(crate) struct Directory(OnceLock<PathBuf>);
+pub(crate) struct Directory {
+    root: OnceLock<PathBuf>,
+    /// The subdirectories that have moved to the disk of a real program, with their new paths.
+    moved: Lock<BTreeMap<PathBuf, PathBuf>>,
+}
 
 impl Directory {
     /// Creates a subdirectory unless it exists.
     pub fn create(&self, relative: impl AsRef<Path>) -> io::Result<PathBuf> {
+        if let Some(path) = self.moved.lock().get(relative.as_ref()) {
+            return Ok(path.clone());
+        }
         unsimulated(|| {
-            if self.0.get().is_none() {
-                _ = self.0.set(create_unique()?);
+            if self.root.get().is_none() {
+                _ = self.root.set(create_unique()?);
             }
-            let path = self.0.wait().join(relative);
+            let path = self.root.wait().join(relative);
             fs::create_dir_all(&path).map(|()| path)
         })
     }
 
+    /// Moves a subdirectory to a disk. Its old path stays valid.
+    #[cfg(feature = "programs")]
+    pub fn move_to(&self, relative: &Path, disk: &harness_vtime::Disk) -> io::Result<()> {
+        if self.moved.lock().insert(relative.to_owned(), disk.path()).is_some() {
+            return Ok(());
+        }
+        let old = self.root.get().map(|root| root.join(relative));
+        let Some(old) = old.filter(|path| path.exists()) else { return Ok(()) };
+        disk.import(&old)?;
+        fs::remove_dir_all(&old)?;
+        std::os::unix::fs::symlink(disk.path(), old)
+    }
+
     pub fn contains(&self, path: &Path) -> bool {
-        self.0.get().is_some_and(|root| path.starts_with(root))
+        self.root.get().is_some_and(|root| path.starts_with(root))
     }
 }
 
@@ -52,7 +74,7 @@ fn create_unique() -> io::Result<PathBuf> {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        _ = self.0.get().map(fs::remove_dir_all);
+        _ = self.root.get().map(fs::remove_dir_all);
     }
 }
 
@@ -60,7 +82,9 @@ impl Sim {
     /// Returns a host's directory for `std::fs` and `tokio::fs`. It is empty in each new run, and
     /// survives the host's restarts. The test can fill it before it adds the host.
     ///
-    /// These are real files: a power loss does not damage them, and disk faults do not affect them.
+    /// On a host with a real program, this is the program's `/data`. Otherwise a power loss does not
+    /// damage the files, and disk faults do not affect them.
+    ///
     /// The path differs between runs, so keep it out of notes and messages.
     ///
     /// # Panics

@@ -120,7 +120,9 @@ pub(crate) fn not_deterministic(difference: &str, shares_memory: bool) -> String
     );
     if shares_memory {
         text += "\n  - a static or a captured variable. Even an immutable lazy static, such as a `LazyLock<Regex>`, \
-                 changes `HashMap` order in the run that initialises it; initialise it first, or use `search`";
+                 changes `HashMap` order in the run that initialises it; initialise it first, or use `search`\
+                 \n  - a client that numbers its requests with a static, such as tokio-postgres; use `search`, \
+                 which gives each run its own process";
     }
     text + "\n  - a file that outlives a run, or a path or process ID in a message\
             \n  - TLS through aws-lc, rustls's default provider, which ignores the seed; use ring instead"

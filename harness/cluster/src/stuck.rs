@@ -55,6 +55,8 @@ impl Sim {
         // The test usually waits for a client.
         units.sort_by_key(|unit| !unit.is_client());
         let mut text = String::new();
+        #[cfg(feature = "programs")]
+        text.push_str(&self.describe_starts());
         if let Some(peers) = state.test_process.get().and_then(|it| self.describe_peers(it)) {
             text += &format!("\n  the test is connected to {peers}");
         }

@@ -31,9 +31,13 @@ pub(crate) struct Unit {
 }
 
 /// The pod of a unit, as its container sees it.
-#[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "there are no pods"))]
+#[cfg_attr(
+    not(all(feature = "kubernetes", feature = "programs")),
+    expect(dead_code, reason = "there are no pods, or no real programs in them")
+)]
 pub(crate) struct Pod {
     pub name: String,
+    pub uid: String,
     /// A name without a random suffix: `web#2` is the second pod that `web` has started.
     pub alias: String,
     /// The name that was passed to `Sim::image`. `None` for `Sim::deploy`.
@@ -47,6 +51,20 @@ pub(crate) struct Pod {
     pub variables: BTreeMap<String, String>,
     /// A nested mount comes after the one that contains it.
     pub mounts: Vec<Mount>,
+    pub command: ContainerCommand,
+}
+
+/// What a manifest says about a container's process.
+#[derive(Default)]
+#[cfg_attr(
+    not(all(feature = "kubernetes", feature = "programs")),
+    expect(dead_code, reason = "only a real program has arguments")
+)]
+pub(crate) struct ContainerCommand {
+    /// Replaces the image's entry point, unless it is empty.
+    pub command: Vec<String>,
+    pub args: Vec<String>,
+    pub directory: Option<String>,
 }
 
 impl Pod {
@@ -60,9 +78,15 @@ impl Pod {
 }
 
 #[derive(Clone)]
+#[cfg_attr(not(feature = "programs"), expect(dead_code, reason = "functions need only the paths"))]
 pub(crate) struct Mount {
     pub path: PathBuf,
     pub real: PathBuf,
+    /// The volume's directory, relative to that of the run.
+    pub volume: PathBuf,
+    pub sub_path: PathBuf,
+    pub is_read_only: bool,
+    pub is_persistent: bool,
 }
 
 impl Mount {

@@ -9,7 +9,8 @@ use crate::{ActiveFault, Sim, Target};
 
 /// # Clock and disk faults
 ///
-/// Disk faults affect etcd and [`Env::disk`](crate::Env::disk), but not `std::fs`.
+/// Disk faults affect etcd, real programs and [`Env::disk`](crate::Env::disk), but not `std::fs` in a
+/// [host](Sim::host).
 impl Sim {
     /// Shifts `SystemTime` on hosts. A negative value sets it back. `Instant` is not affected.
     #[track_caller]

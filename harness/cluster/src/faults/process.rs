@@ -27,8 +27,9 @@ impl Sim {
     /// Asks programs to stop, like `SIGTERM`, and kills them after `grace`. The returned future waits
     /// for their end. They stay down as after [`kill`](Self::kill).
     ///
-    /// A program receives the request through [`Env::terminated`](crate::Env::terminated), not through
-    /// `tokio::signal`. If it has never called that method, it is killed immediately.
+    /// A real program receives the signal. A function receives the request through
+    /// [`Env::terminated`](crate::Env::terminated), not through `tokio::signal`, and is killed immediately
+    /// if it has never called that method.
     #[track_caller]
     pub fn terminate<T: Into<Target>>(
         self,
@@ -106,6 +107,8 @@ impl Sim {
         hosts.retain(|host| self.world.has_power(host));
         hosts.iter().for_each(|host| self.world.power_off(host));
         self.log(format!("power off {target}"), Effect::Known(!hosts.is_empty()));
+        #[cfg(feature = "programs")]
+        self.undo_unsynced_writes(&hosts);
     }
 
     /// Restores the power of hosts, and starts their programs.

@@ -21,13 +21,19 @@ const TOKEN_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 impl Sim {
     /// Returns the path of the caller's kubeconfig, if the simulation has Kubernetes.
     pub(crate) fn kubeconfig(self, pod: Option<&Pod>) -> Option<String> {
-        self.state().config.kubernetes?;
-        let written = self.write_kubeconfig(pod.filter(|pod| pod.image.is_some()));
+        let text = self.kubeconfig_text(pod)?;
+        let name = with_account(pod)
+            .map_or("admin".to_owned(), |pod| format!("pods-in-{}", pod.namespace));
+        let written = self.state().directory.create("kubeconfigs").and_then(|directory| {
+            let path = directory.join(name);
+            std::fs::write(&path, text).map(|()| path.to_string_lossy().into_owned())
+        });
         written.map_err(|error| self.fail(format!("cannot write a kubeconfig: {error}"))).ok()
     }
 
-    /// A pod from a manifest uses its service account. Everything else is an administrator.
-    fn write_kubeconfig(self, pod: Option<&Pod>) -> io::Result<String> {
+    pub(crate) fn kubeconfig_text(self, pod: Option<&Pod>) -> Option<String> {
+        self.state().config.kubernetes?;
+        let pod = with_account(pod);
         let namespace = pod.map_or("default", |pod| &pod.namespace);
         let user = if pod.is_some() { json!({ "tokenFile": TOKEN_FILE }) } else { json!({}) };
         let server = format!("http://{}", apiserver(self.world));
@@ -39,10 +45,7 @@ impl Sim {
             "clusters": [{ "name": "sim", "cluster": { "server": server } }],
             "users": [{ "name": "sim", "user": user }],
         });
-        let name = pod.map_or("admin".to_owned(), |_| format!("pods-in-{namespace}"));
-        let path = self.state().directory.create("kubeconfigs")?.join(name);
-        std::fs::write(&path, config.to_string())?;
-        Ok(path.to_string_lossy().into_owned())
+        Some(config.to_string())
     }
 
     pub(super) fn create_api_certificate(self, cluster: &mut Description) -> Result {
@@ -52,6 +55,11 @@ impl Sim {
         _ = self.state().kubernetes.acceptor.set(acceptor);
         Ok(())
     }
+}
+
+/// A pod from a manifest uses its service account. Everything else is an administrator.
+fn with_account(pod: Option<&Pod>) -> Option<&Pod> {
+    pod.filter(|pod| pod.image.is_some())
 }
 
 /// Terminates TLS in front of the apiserver.

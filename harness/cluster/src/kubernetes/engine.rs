@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -18,7 +19,7 @@ use serde_json::Value;
 use super::container::Container;
 use crate::Sim;
 use crate::hosts::Address;
-use crate::unit::{Mount, Pod, Unit};
+use crate::unit::{ContainerCommand, Mount, Pod, Unit};
 
 pub(super) struct NodeEngine {
     sim: Sim,
@@ -44,13 +45,13 @@ impl NodeEngine {
         let sim = self.sim;
         let function =
             sim.function_for(&config.image).expect("the kubelet has asked `has_program`");
-        if !config.args.is_empty() || config.command.len() > 1 {
+        if !function.is_program && (!config.args.is_empty() || config.command.len() > 1) {
             sim.warn(format!(
                 "the function for {} does not receive its container's arguments",
                 function.name
             ));
         }
-        if config.directory.is_some() {
+        if !function.is_program && config.directory.is_some() {
             sim.warn(format!(
                 "the function for {} does not run in its `workingDir`",
                 function.name
@@ -79,6 +80,7 @@ impl NodeEngine {
         let mounts = config.mounts.iter().map(|mount| self.mount(accessors::uid(object), mount));
         Ok(Pod {
             name: accessors::name(object).to_owned(),
+            uid: accessors::uid(object).to_owned(),
             alias: self.sim.state().kubernetes.alias(workload(object), accessors::name(object)),
             image: Some(image),
             namespace: accessors::namespace(object).to_owned(),
@@ -88,21 +90,35 @@ impl NodeEngine {
             ip: config.pod.ip,
             variables: config.variables.clone(),
             mounts: mounts.collect::<io::Result<_>>()?,
+            command: ContainerCommand {
+                command: config.command.clone(),
+                args: config.args.clone(),
+                directory: config.directory.clone(),
+            },
         })
     }
 
     fn mount(&self, pod: &str, mount: &VolumeMount) -> io::Result<Mount> {
-        let real = self.directory(pod, &mount.volume)?.join(&mount.sub_path);
+        let volume = self.directory(pod, &mount.volume);
+        let real = self.sim.state().directory.create(&volume)?.join(&mount.sub_path);
         if !real.exists() {
             fs::create_dir_all(&real)?;
         }
-        Ok(Mount { path: mount.path.clone().into(), real })
+        Ok(Mount {
+            path: mount.path.clone().into(),
+            real,
+            volume,
+            sub_path: mount.sub_path.clone().into(),
+            is_read_only: mount.is_read_only,
+            is_persistent: matches!(mount.volume, Volume::Persistent(_)),
+        })
     }
 
-    fn directory(&self, pod: &str, volume: &Volume) -> io::Result<PathBuf> {
+    /// Returns a volume's directory, relative to that of the run.
+    fn directory(&self, pod: &str, volume: &Volume) -> PathBuf {
         // Escaping keeps a path from a manifest inside the run's directory.
         let escape = |name: &str| name.replace('%', "%25").replace('/', "%2F").replace('.', "%2E");
-        self.sim.state().directory.create(match volume {
+        PathBuf::from(match volume {
             Volume::Pod(name) => format!("pods/{}/{}", escape(pod), escape(name)),
             Volume::Persistent(name) => format!("volumes/{}", escape(name)),
             Volume::Node(path) => format!("nodes/{}/{}", self.node, escape(path)),
@@ -110,16 +126,21 @@ impl NodeEngine {
     }
 
     fn replace_files(&self, pod: &str, volume: &str, files: &Files) -> io::Result<()> {
-        let directory = self.directory(pod, &Volume::Pod(volume.to_owned()))?;
-        fs::remove_dir_all(&directory)?;
-        fs::create_dir(&directory)?;
-        for (name, (content, _mode)) in files {
+        let volume = self.directory(pod, &Volume::Pod(volume.to_owned()));
+        let directory = self.sim.state().directory.create(volume)?;
+        // The directory itself stays, because a real program may have it mounted.
+        for entry in fs::read_dir(&directory)? {
+            let path = entry?.path();
+            fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path))?;
+        }
+        for (name, (content, mode)) in files {
             if Path::new(name).iter().any(|part| part == ".." || part == "/") {
                 return Err(io::Error::other(format!("{name} is outside the volume")));
             }
             let path = directory.join(name);
             fs::create_dir_all(path.parent().expect("it is inside the directory"))?;
-            fs::write(path, content)?;
+            fs::write(&path, content)?;
+            fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o600))?;
         }
         Ok(())
     }

@@ -9,6 +9,8 @@ use crate::{Env, Result, Sim};
 pub(super) struct Function {
     pub name: String,
     pub main: Main,
+    /// Whether `main` starts a real program, which receives its container's arguments.
+    pub is_program: bool,
 }
 
 impl Sim {
@@ -25,6 +27,11 @@ impl Sim {
     /// Unless the simulation has Kubernetes 1.35 with a node, and [`simulate_os`](crate::Builder::simulate_os) is on.
     #[track_caller]
     pub fn image(self, name: &str, main: impl AsyncFn(Env) -> Result + 'static) {
+        self.add_image(name, erase(main), false);
+    }
+
+    #[track_caller]
+    pub(crate) fn add_image(self, name: &str, main: Main, is_program: bool) {
         let state = self.state();
         let acceptor = state.kubernetes.acceptor.get();
         let acceptor = acceptor.expect("`image` needs Kubernetes 1.35 and a node; add `.nodes(3)`");
@@ -32,7 +39,7 @@ impl Sim {
         if !state.kubernetes.has_functions() {
             self.start_proxy(acceptor.clone());
         }
-        let function = Function { name: name.to_owned(), main: erase(main) };
+        let function = Function { name: name.to_owned(), main, is_program };
         state.kubernetes.functions.borrow_mut().push(function);
     }
 

@@ -56,9 +56,11 @@ impl Runtime for Functions {
             hostname: pod.name.clone(),
             hosts: String::new(),
             name: pod.name,
+            uid: pod.uid.clone(),
             ip: pod.ip,
             variables: pod.env,
             mounts: Vec::new(),
+            command: Default::default(),
         };
         self.sim.register(Unit::new(&self.node, &service, process.clone(), Some(details)));
         self.pods.lock().insert(pod.uid, process);

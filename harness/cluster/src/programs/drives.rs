@@ -1,0 +1,167 @@
+//! The disks of a run's programs, and what a power loss does to them.
+//!
+//! Each disk takes the place of a subdirectory of the run: that of a host, or of a volume. So the
+//! test and the kubelet keep using ordinary paths.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_sim::Process;
+use harness_sim::posix::unsimulated;
+use harness_sim::program_driver::outside;
+use harness_vtime::{Disk, Machine, Network, Root, Store};
+use tokio::sync::watch;
+
+use super::host::Start;
+use super::names::Names;
+use super::program::Content;
+use super::{container, prepared};
+use crate::Sim;
+use crate::unit::{Mount, Unit};
+
+/// A failure report has at most this many hints.
+const HINTS_MAX: usize = 8;
+
+/// What the programs of a run share.
+#[derive(Default)]
+pub(crate) struct State {
+    store: OnceCell<Arc<Store>>,
+    network: OnceCell<Network>,
+    /// By the subdirectory that each replaces.
+    drives: RefCell<BTreeMap<PathBuf, Rc<Drive>>>,
+    /// The simulated processes whose real processes still exist.
+    pub(super) drivers: RefCell<Vec<Weak<Process>>>,
+    pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
+    hints: RefCell<BTreeSet<String>>,
+}
+
+impl State {
+    pub(super) fn network(&self) -> &Network {
+        self.network.get_or_init(|| Network::new(Arc::new(Names)))
+    }
+}
+
+/// A disk, which outlives the programs that use it.
+pub(super) struct Drive {
+    pub machine: Machine,
+    /// The host whose program has last used it as `/data`.
+    host: RefCell<String>,
+    /// The hashes of what programs have added to it.
+    contents: RefCell<BTreeSet<u64>>,
+    /// The root file systems of a host's programs. They survive a restart, unlike those of pods.
+    pub roots: RefCell<Vec<Arc<Root>>>,
+}
+
+impl Sim {
+    /// Returns the disk for a subdirectory of the run.
+    pub(super) fn drive(self, directory: &Path) -> io::Result<Rc<Drive>> {
+        let drive = self.new_drive(directory)?;
+        self.state().directory.move_to(directory, &drive.machine.disk)?;
+        Ok(drive)
+    }
+
+    /// Returns the disk that a unit's program has at `/data`, with the program's files on it.
+    pub(super) fn data_drive(self, unit: &Unit, content: &Content) -> io::Result<Rc<Drive>> {
+        let directory = self.data_directory(unit);
+        let drive = self.new_drive(&directory)?;
+        drive.host.replace(unit.host.clone());
+        if drive.contents.borrow_mut().insert(prepared::hash(content)) {
+            let date = Duration::from_nanos(self.world.wall().0 as u64) - self.world.now();
+            content.add_to(&drive.machine, date)?;
+        }
+        // The test's own files come last, so that they replace prepared ones.
+        self.drive(&directory)
+    }
+
+    fn new_drive(self, directory: &Path) -> io::Result<Rc<Drive>> {
+        let state = &self.state().programs;
+        if let Some(drive) = state.drives.borrow().get(directory) {
+            return Ok(drive.clone());
+        }
+        if state.store.get().is_none() {
+            _ = state.store.set(outside(container::new_store)?);
+        }
+        let drive = Rc::new(Drive {
+            machine: Machine::new(state.store.get().expect("it was just set"))?,
+            host: RefCell::default(),
+            contents: RefCell::default(),
+            roots: RefCell::default(),
+        });
+        state.drives.borrow_mut().insert(directory.to_owned(), drive.clone());
+        Ok(drive)
+    }
+
+    fn data_directory(self, unit: &Unit) -> PathBuf {
+        let Some(pod) = &unit.pod else { return Path::new("hosts").join(&unit.host) };
+        let writable = || pod.mounts.iter().filter(|mount| !mount.is_read_only);
+        let persistent = || writable().filter(|mount| mount.is_persistent);
+        let is_at_data = |mount: &&Mount| mount.path == Path::new(Disk::PATH);
+        let Some(data) = writable().find(is_at_data).or(persistent().next()) else {
+            return Path::new("containers").join(&pod.uid).join(&self.env().identity().process);
+        };
+        if let Some(other) = persistent().find(|mount| mount.volume != data.volume) {
+            self.warn(format!(
+                "power losses and disk faults affect the volume of {} at {}, but not the one at {}",
+                unit.name,
+                data.path.display(),
+                other.path.display()
+            ));
+        }
+        data.volume.clone()
+    }
+
+    /// Damages the disks of hosts that have just lost power.
+    pub(crate) fn undo_unsynced_writes(self, hosts: &[String]) {
+        let drives = self.state().programs.drives.borrow().clone();
+        for (index, drive) in drives.values().enumerate() {
+            let host = drive.host.borrow().clone();
+            if hosts.contains(&host)
+                && let Err(error) = unsimulated(|| self.lose_power(&host, index, drive))
+            {
+                self.fail(format!("cannot undo the unsynced writes of {host}: {error}"));
+            }
+        }
+    }
+
+    fn lose_power(self, host: &str, index: usize, drive: &Drive) -> io::Result<()> {
+        let disk = &drive.machine.disk;
+        let loss = if self.loses_all_unsynced_writes() {
+            disk.lose_all_unsynced()?
+        } else {
+            let stream = format!("power loss {} of disk {index} on {host}", self.world.boot(host));
+            disk.lose_power(self.world.rng(&stream).bits())?
+        };
+        if let Some(text) = loss.describe(host) {
+            self.log_detail(text);
+        }
+        for root in drive.roots.borrow().iter() {
+            root.reboot();
+            if let Some(path) = root.written_file() {
+                self.warn(format!(
+                    "the power loss of {host} spares {}, because only /data loses unsynced writes",
+                    path.display()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The systematic stages of a search share one seed. If that seed kept the writes, none of them would lose any.
+    fn loses_all_unsynced_writes(self) -> bool {
+        self.state().config.schedule.as_ref().is_some_and(|schedule| schedule.seed.is_none())
+    }
+
+    /// Adds a possible cause of a failure to the report, once.
+    pub(super) fn hint(self, text: String) {
+        let state = self.state();
+        let mut hints = state.programs.hints.borrow_mut();
+        if hints.len() < HINTS_MAX && hints.insert(text.clone()) {
+            self.log_detail(text);
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The files of programs, and the cache of prepared disks.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use anatomy_cluster::{Program, Sim, sim};
+use tokio::time::sleep;
+
+use crate::{assert_contains, rerun, secs, shell, shell_on};
+
+#[test]
+fn test_and_programs_of_a_host_share_its_disk() {
+    require!();
+    sim().run(async |sim| {
+        let early = sim.dir("box");
+        fs::write(early.join("given"), "early ")?;
+        let program =
+            shell("cat given default > result").file("given", "replaced").file("./default", "file");
+        sim.program("box", program).await;
+        assert_eq!(fs::read_to_string(early.join("result"))?, "early file");
+        fs::write(sim.dir("box").join("late"), " late")?;
+        assert_eq!(shell_on(sim, "box", "cat result late").await?, "early file late");
+        assert_eq!(shell_on(sim, "other", "ls").await?, "");
+        Ok(())
+    });
+}
+
+#[test]
+fn files_outside_of_the_disk_survive_a_kill_and_a_power_loss_warns_of_them() {
+    require!();
+    let run = sim().run(async |sim| {
+        let script = "for f in /tmp/a /var/tmp/a; do echo >> $f; done; echo $(cat /tmp/a /var/tmp/a | wc -l); sleep 99";
+        sim.program("box", shell(script));
+        sleep(secs(1)).await;
+        sim.restart("box");
+        sleep(secs(1)).await;
+        sim.power_off("box");
+        sim.power_on("box");
+        sleep(secs(1)).await;
+        let lines = sim.events().into_iter().filter(|event| event.message.len() == 1);
+        Ok(Vec::from_iter(lines.map(|event| event.message)))
+    });
+    assert_eq!(run.value, ["2", "4", "4"]);
+    assert_eq!(
+        run.warnings(),
+        ["the power loss of box spares /var/tmp/a, because only /data loses unsynced writes"]
+    );
+    assert!(!fs::exists("/var/tmp/a").unwrap());
+}
+
+#[test]
+fn scripts_on_the_disk_and_in_a_temporary_directory_run() {
+    require!();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("tool");
+    fs::write(&path, "#!/bin/sh\ncat tool | wc -l").unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    let programs = [
+        Program::new("/data/tool").file("tool", "#!/bin/sh\necho 1"),
+        Program::new("sh").arg("tool").current_dir(directory.path()),
+    ];
+    for program in programs {
+        let test = async |sim: Sim| {
+            let program = program.clone();
+            sim.client("box", async move |env| program.output(&env).await).await
+        };
+        assert_eq!(sim().run(test).value, "1\n");
+    }
+}
+
+/// Returns what a prepared disk contains.
+fn prepared(input: &str) -> String {
+    let preparation =
+        shell("mkdir -m 700 d; cp input d/copy; ln -s d/copy link; sleep 60; date +%R > time");
+    let program = shell("stat -c %a d; cat link time").file("input", input).prepare(preparation);
+    let test = async |sim: Sim| {
+        let program = program.clone();
+        sim.client("box", async move |env| program.output(&env).await).await
+    };
+    sim().run(test).value
+}
+
+#[test]
+fn prepared_disk_follows_its_input() {
+    require!();
+    assert_eq!(["a", "b", "a"].map(prepared), ["700\na00:01\n", "700\nb00:01\n", "700\na00:01\n"]);
+}
+
+#[test]
+fn cache_survives_parallel_and_interrupted_tests_and_is_bounded() {
+    require!();
+    if let Ok(input) = std::env::var("CHILD") {
+        return assert_contains(prepared(&input), &input);
+    }
+    let cache = tempfile::tempdir().unwrap();
+    fs::write(cache.path().join("anatomy.partial"), vec![1; 100_000]).unwrap();
+    for number in 0..40 {
+        fs::write(cache.path().join(format!("{number}.anatomy-disk")), "").unwrap();
+    }
+    let children = ["x", "x", "y", "x"].map(|input| {
+        let mut child =
+            rerun("disks::cache_survives_parallel_and_interrupted_tests_and_is_bounded", input);
+        child
+            .env("ANATOMY_DISKS", cache.path())
+            .stdout(std::process::Stdio::null())
+            .spawn()
+            .unwrap()
+    });
+    for mut child in children {
+        assert!(child.wait().unwrap().success());
+    }
+    let sizes = Vec::from_iter(
+        fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()),
+    );
+    assert_eq!(sizes.len(), 33, "32 archives and the lock");
+    assert_eq!(sizes.iter().filter(|size| **size > 0).count(), 2);
+}
