@@ -19,6 +19,7 @@ use rustix::process::{
 use crate::go::{Counter, Sites};
 use crate::kernel::PointEntry;
 use crate::libraries;
+use crate::random::Stream;
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
@@ -42,6 +43,8 @@ pub(crate) struct Process {
     /// The memory of its current program.
     memory: Option<File>,
     pub image: Image,
+    /// A placeholder until its first `exec`, or until it [inherits](Process::inherit) one.
+    pub random: Stream,
     /// The number of the clock that it has, or zero.
     pub clock: u64,
     /// The descriptor that was an `epoll` at the last look, or -1. A `Cell` would take `Sync` from `Child`.
@@ -76,13 +79,15 @@ impl Process {
             began,
             memory: None,
             image,
+            random: Stream::new(0, 0),
             clock: 0,
             epoll,
         })
     }
 
     /// Opens the memory of a new process, which is that of its parent or a copy.
-    pub fn inherit(&mut self, image: Image) {
+    pub fn inherit(&mut self, image: Image, random: Stream) {
+        self.random = random;
         (self.image, self.memory) = (image, self.open_memory().ok());
     }
 
@@ -120,13 +125,14 @@ impl Process {
         changes.into_iter().try_for_each(|(address, word)| self.write_words(address, [word])).ok()
     }
 
-    /// Lets a Go program count nanoseconds from `start` in place of the cycles of the processor, from the next
+    /// Lets a Go program count nanoseconds from a random start in place of the cycles of the processor, from the next
     /// [`Process::set_clock`] on.
-    pub fn replace_counter(&mut self, start: impl FnOnce() -> u64) -> Option<()> {
+    pub fn replace_counter(&mut self) -> Option<()> {
         let counter = Counter::find(&File::open(format!("/proc/{}/exe", self.pid)).ok()?)?;
         let entry = self.auxiliary(libc::AT_ENTRY)?;
         self.write(entry.wrapping_add(counter.code), &counter.load()).ok()?;
-        self.image.counter = Some((entry.wrapping_add(counter.word), start()));
+        let start = self.random.bytes.u32(..).into();
+        self.image.counter = Some((entry.wrapping_add(counter.word), start));
         Some(())
     }
 
@@ -288,6 +294,11 @@ impl Process {
     pub fn descriptors(&self) -> impl Iterator<Item = i32> {
         let entries = fs::read_dir(format!("/proc/{}/fd", self.pid)).into_iter().flatten();
         entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+    }
+
+    /// Returns its `argv[0]`.
+    pub fn command(&self) -> String {
+        self.file("cmdline").split('\0').next().unwrap_or_default().to_owned()
     }
 
     pub fn name(&self) -> String {

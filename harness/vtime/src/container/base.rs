@@ -24,6 +24,11 @@ const ENTRIES_MAX: usize = 500;
 const LEVELS: usize = 2;
 const OTHER_LEVELS: [(&str, usize); 2] = [("/home", 1), ("/var", 4)];
 
+/// The files that name the time zone. Some runtimes read the link's target instead of its content.
+const LOCAL_TIME: &str = "/etc/localtime";
+pub(super) const TIME_ZONE: &str = "/etc/timezone";
+pub(super) const UTC: &str = "Etc/UTC\n";
+
 /// The files with which a container begins. No container can change them.
 #[derive(Clone, Debug)]
 pub struct Base {
@@ -44,11 +49,14 @@ pub(crate) enum Part {
     Fixed(PathBuf),
     /// An empty folder on top of one that no container can enter.
     Closed,
+    /// A file with this text.
+    Text(&'static str),
 }
 
 impl Base {
     /// Returns the files of this machine. `/tmp`, `/mnt` and the like are empty, unless a path of `needed` is in them.
     /// So is a folder that only another user can enter, such as the data of a server that is installed here.
+    /// The time zone is UTC.
     ///
     /// # Errors
     /// The root folder or the list of mounts cannot be read.
@@ -69,7 +77,21 @@ impl Base {
         closed.sort();
         base.parts.retain(|(path, _)| !closed.iter().any(|it| path.starts_with(it) && path != it));
         base.parts.extend(closed.into_iter().map(|path| (path, Part::Closed)));
+        base.use_utc();
         Ok(base)
+    }
+
+    /// Replaces the machine's time zone. Without a zone database the link dangles, which also means UTC.
+    fn use_utc(&mut self) {
+        let is_writable = self.parts.iter().any(|(path, part)| {
+            path == Path::new("/etc") && matches!(part, Part::Folder | Part::Layer { .. })
+        });
+        if is_writable {
+            self.parts
+                .retain(|(path, _)| !path.starts_with(LOCAL_TIME) && !path.starts_with(TIME_ZONE));
+            self.parts.push((LOCAL_TIME.into(), Part::Link("/usr/share/zoneinfo/Etc/UTC".into())));
+            self.parts.push((TIME_ZONE.into(), Part::Text(UTC)));
+        }
     }
 
     /// Returns the files of a folder, as a root file system.
@@ -153,7 +175,7 @@ fn mount_points() -> io::Result<Vec<PathBuf>> {
 }
 
 /// Replaces the octal escapes of proc_pid_mountinfo(5).
-fn unescape(field: &[u8]) -> PathBuf {
+pub(super) fn unescape(field: &[u8]) -> PathBuf {
     let mut pieces = field.split(|byte| *byte == b'\\');
     let mut path = pieces.next().unwrap_or_default().to_vec();
     for (digits, rest) in pieces.filter_map(|piece| piece.split_at_checked(3)) {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::base::{TIME_ZONE, UTC};
 use super::root::Root;
 use crate::disk::walk;
 
@@ -35,6 +36,12 @@ impl Root {
                 });
             }
         }
-        written.into_iter().min()
+        written.into_iter().filter(|path| !self.is_default_time_zone(path)).min()
+    }
+
+    /// The base puts this file into the upper layer, so it looks as if a container had written it.
+    fn is_default_time_zone(&self, path: &Path) -> bool {
+        path == Path::new(TIME_ZONE)
+            && self.own_place(path).and_then(fs::read_to_string).is_ok_and(|text| text == UTC)
     }
 }

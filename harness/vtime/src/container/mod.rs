@@ -2,7 +2,7 @@
 //!
 //! * `site`: the namespaces that a program starts in, new or already running.
 //! * `root`: the mount tree, built from a `base` image and a private copy of the `kernel_settings`.
-//!   `changes` finds what was written to it.
+//!   `changes` finds what was written to it, and `mount_table` is what its programs read about it.
 //! * `store`: the in-memory file system that holds all container `files`, and their virtual `dates`.
 //! * `shared`: state that the container shares with its commands.
 
@@ -11,6 +11,7 @@ mod changes;
 pub(crate) mod dates;
 pub(crate) mod files;
 mod kernel_settings;
+mod mount_table;
 mod root;
 mod shared;
 mod site;

@@ -17,6 +17,7 @@ use rustix::io::Errno;
 use super::base::{Base, Part};
 use super::files::{self, FOLDER_MODE};
 use super::kernel_settings;
+use super::mount_table::{Layout, MountTable};
 use super::store::Store;
 use crate::kernel::{Mount, MountKind};
 
@@ -93,7 +94,10 @@ impl Root {
     fn add_part(&mut self, path: &Path, place: PathBuf, part: &Part) -> io::Result<()> {
         let (kind, source, places) = match part {
             Part::Folder => return files::create_folder(&place, FOLDER_MODE),
-            Part::Link(target) => return symlink(target, place),
+            Part::Link(target) => return symlink(target, self.own_place(path)?),
+            Part::Text(text) => {
+                return files::write(&self.own_place(path)?, text.as_bytes(), 0o644);
+            }
             Part::Closed => {
                 let empty = self.name.join(self.layers.len().to_string());
                 self.store.create_folder(&empty, FOLDER_MODE)?;
@@ -328,6 +332,30 @@ impl Root {
             Some(places.iter().map(|place| below(place, rest)).collect())
         });
         places.expect("the first layer is the root")
+    }
+
+    /// Returns the mount table that its programs read.
+    pub(crate) fn mount_table(&self) -> MountTable {
+        let mut layout = Layout {
+            volumes: Vec::new(),
+            hidden: Vec::new(),
+            hidden_trees: ["/dev", "/proc", "/sys", KEPT].map(PathBuf::from).into(),
+        };
+        for (kind, _, path) in &self.base_steps {
+            match kind {
+                Kind::ReadOnly => layout.hidden_trees.push(path.clone()),
+                _ => layout.hidden.push(path.clone()),
+            }
+        }
+        let store = self.store.inner_path("");
+        for (kind, source, path) in &self.volume_steps {
+            let is_of_store =
+                matches!(kind, Kind::Bind | Kind::ReadOnly) && source.starts_with(&store);
+            if is_of_store && path != Path::new("/dev") {
+                layout.volumes.push(path.clone());
+            }
+        }
+        MountTable { layout: Some(layout) }
     }
 
     /// Returns the steps that build the file system, each with its path in the container.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use harness_env::Lock;
 
 use super::dates::Dates;
+use super::mount_table::MountTable;
 use crate::limits::Limits;
 
 /// What a container shares with its commands.
@@ -15,6 +16,7 @@ pub(crate) struct Shared {
     pub hostname: String,
     pub dates: Dates,
     pub groups: Groups,
+    pub mount_table: MountTable,
     /// Each process's ID in the container and its resource limits, by its real ID.
     pub limits: Arc<Lock<BTreeMap<i32, (i32, Limits)>>>,
     /// The threads of the commands.

@@ -72,7 +72,10 @@ impl Site {
     /// Gives a new program what it shares with others.
     pub fn share(&self, shared: &mut Shared) {
         match self {
-            Site::New(root, _) => shared.dates = root.store.dates.clone(),
+            Site::New(root, _) => {
+                shared.dates = root.store.dates.clone();
+                shared.mount_table = root.mount_table();
+            }
             Site::Running(interior) => *shared = interior.shared.clone(),
         }
     }

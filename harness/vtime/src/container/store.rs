@@ -61,7 +61,7 @@ impl Store {
     /// Returns the name of its folder, and creates that. Forks of this process count on from the same number.
     fn name(&self) -> &str {
         self.name.get_or_init(|| {
-            // A program can read the name in its list of mounts, whose length is thus the same in every run.
+            // A program can find the name in the real /proc, so it has the same length in every run.
             let mut names = repeat_with(|| format!("{:012}", STORES.fetch_add(1, Relaxed)));
             let is_taken = |error: io::Error| error.kind() == io::ErrorKind::AlreadyExists;
             let name = names.find(|it| !fs::create_dir(self.top().join(it)).is_err_and(is_taken));

@@ -12,6 +12,7 @@ use super::signals::STOP_REQUESTS;
 use super::thread::{Parked, State, Thread, Wait};
 use crate::clock::real_time;
 use crate::error::{Context, Error, Requirement};
+use crate::executions;
 use crate::exit::Exit;
 use crate::kernel::{Notification, Reply, Stop, Tracee, await_stop};
 use crate::process::Process;
@@ -40,9 +41,11 @@ impl Scheduler {
             return Err(io::Error::other(cause)).to("follow a thread of the program");
         };
         if let Some(parent) = creator.filter(|parent| *parent != thread.pid) {
-            let image = self.processes[&parent].image.clone();
+            let parent = self.processes.get_mut(&parent).expect("a thread has a process");
+            let image = parent.image.clone();
+            let random = parent.random.fork(self.turns);
             let process = self.processes.get_mut(&thread.pid).expect("it was just added");
-            process.inherit(image);
+            process.inherit(image, random);
         }
         if creator != Some(thread.pid) {
             let mut limits = self.settings.shared.limits.lock();
@@ -182,12 +185,14 @@ impl Scheduler {
         self.aio.retain(|it| it.pid != pid);
         let process = self.processes.get_mut(&pid).expect("a thread has a process");
         let result = process.attach(pid, &self.settings.patch, &words);
-        process.replace_counter(|| self.random.u32(..).into());
+        process.random = self.streams.execute(&process.command(), self.turns);
+        process.replace_counter();
         // The seed of Go's maps and of its `select`.
         if let Some(address) = process.auxiliary(libc::AT_RANDOM) {
             let _ = self.write_random(index, address, 16);
         }
         self.add_points(pid);
+        executions::report(self.process(index), &self.threads[index].task);
         let has_ended = || self.threads[index].task.state() != Some('t');
         result
             .or_else(|error| if has_ended() { Ok(()) } else { Err(error) })

@@ -90,13 +90,13 @@ impl Scheduler {
             cause(index, parked).map(|cause| (parked.turn, index, cause))
         });
         ready
-            .min_by_key(|(turn, ..)| self.place_in_queue(*turn))
+            .min_by_key(|(turn, index, _)| self.place_in_queue(*index, *turn))
             .map(|(_, index, cause)| (index, cause))
     }
 
-    fn place_in_queue(&self, turn: u64) -> u64 {
+    fn place_in_queue(&self, index: usize, turn: u64) -> u64 {
         match self.settings.is_shuffled {
-            true => harness_env::rng::derive_n(self.settings.seed, turn),
+            true => self.process(index).random.shuffle(turn),
             false => turn,
         }
     }

@@ -6,6 +6,7 @@ mod containers;
 mod disk;
 mod driver;
 mod exact;
+mod host;
 mod limits;
 mod linux;
 mod network;

@@ -1,4 +1,4 @@
-//! Random bytes from the seed: `getrandom`, `/dev/urandom` and `/dev/random`.
+//! Random bytes from a process's [stream](crate::random): `getrandom`, `/dev/urandom` and `/dev/random`.
 //!
 //! A device becomes a socket that we keep filled. A file could not replace it: each `open` has to give other bytes.
 
@@ -67,16 +67,16 @@ impl Scheduler {
         length: usize,
     ) -> Result<(), Errno> {
         let mut bytes = vec![0; length];
-        self.random.fill(&mut bytes);
+        self.random(index).fill(&mut bytes);
         self.process(index).write(address, &bytes)
     }
 
     /// Returns a descriptor that stands for one of the devices.
-    pub(super) fn open_device(&mut self) -> Result<OwnedFd, Errno> {
+    pub(super) fn open_device(&mut self, index: usize) -> Result<OwnedFd, Errno> {
         let (ours, fd) =
             net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         sockopt::set_socket_send_buffer_size(&ours, BUFFER_SIZE)?;
-        let mut device = Device { ours, random: self.random.fork(), chunk: Vec::new() };
+        let mut device = Device { ours, random: self.random(index).fork(), chunk: Vec::new() };
         device.fill();
         self.devices.push(device);
         Ok(fd)

@@ -16,7 +16,7 @@ use crate::scheduler::Scheduler;
 
 const PAGE_SIZE: u64 = 4096;
 /// The names of those files that programs open relative to a folder.
-const NAMES: [&str; 14] = [
+const NAMES: [&str; 16] = [
     "limits",
     "stat",
     "statm",
@@ -31,6 +31,8 @@ const NAMES: [&str; 14] = [
     "urandom",
     "cgroup",
     "mountinfo",
+    "mounts",
+    "mountstats",
 ];
 
 impl Scheduler {
@@ -52,7 +54,7 @@ impl Scheduler {
         };
         let steps = Vec::from_iter(path.split('/').filter(|it| !["", "."].contains(it)));
         let fd = if let ["dev", "urandom" | "random"] = steps[..] {
-            self.open_device()?
+            self.open_device(index)?
         } else if let Some(text) = self.generated(index, &steps) {
             let mut file = File::from(memfd_create("file", MemfdFlags::CLOEXEC)?);
             file.write_all(text?.as_bytes())
@@ -78,6 +80,10 @@ impl Scheduler {
                 let names = ["cpuset", "cpu", "cpuacct", "blkio", "memory", "pids"];
                 let rows = names.map(|name| format!("{name}\t0\t1\t1\n")).concat();
                 format!("#subsys_name\thierarchy\tnum_cgroups\tenabled\n{rows}")
+            }
+            ["proc", "mounts"] => self.of_process(index, ["self", ""], "mounts")?,
+            ["etc", "mtab"] if self.links_to_mounts(index) => {
+                self.of_process(index, ["self", ""], "mounts")?
             }
             ["proc", "loadavg"] => "0.01 0.01 0.01 1/100 1\n".to_owned(),
             ["proc", "stat"] => {
@@ -133,7 +139,7 @@ impl Scheduler {
             | ["sys", "devices", "system", "node", _, _] => return Some(Err(Errno::NOENT)),
             ["proc", "sys", "fs", "file-nr"] => "1024\t0\t1048576\n".to_owned(),
             ["proc", "sys", "kernel", "random", "entropy_avail"] => "256\n".to_owned(),
-            ["proc", "sys", "kernel", "random", "uuid"] => uuid(self.random.u128(..)),
+            ["proc", "sys", "kernel", "random", "uuid"] => uuid(self.random(index).u128(..)),
             ["proc", "sys", "kernel", "random", "boot_id"] => uuid(identity.rotate_left(64)),
             ["sys", "class", "dmi", "id", "product_uuid"] => uuid(identity),
             // That of an image stays as it is.
@@ -176,6 +182,8 @@ impl Scheduler {
             format!("{process}/task/{thread}")
         };
         let real = || self.in_root(index, &["proc", &folder, name]);
+        let real_mounts = || self.in_root(index, &["proc", &folder, "mountinfo"]);
+        let mount_table = &self.settings.shared.mount_table;
         let began = self
             .processes
             .values()
@@ -206,7 +214,9 @@ impl Scheduler {
             "limits" => self.with_limits(index, process, |_, limits| limits.table()),
             "schedstat" => real().map(|_| format!("{} 0 1\n", time.as_nanos())),
             "cgroup" => real().map(|_| "0::/\n".to_owned()),
-            "mountinfo" => real().map(|text| revise_mounts(&text)),
+            "mountinfo" => Some(mount_table.mountinfo(&real_mounts()?)),
+            "mounts" => Some(mount_table.mounts(&real_mounts()?)),
+            "mountstats" => Some(mount_table.mountstats(&real_mounts()?)),
             "oom_score" => real().map(|_| "0\n".to_owned()),
             "io" => real().map(|text| {
                 text.lines()
@@ -218,6 +228,12 @@ impl Scheduler {
             )),
             _ => None,
         }
+    }
+
+    /// Returns whether a thread's `/etc/mtab` is the usual link into /proc.
+    fn links_to_mounts(&self, index: usize) -> bool {
+        let link = fs::read_link(format!("/proc/{}/root/etc/mtab", self.threads[index].task.tid));
+        link.is_ok_and(|target| target.ends_with("mounts"))
     }
 
     /// Reads a file as a thread sees it.
@@ -314,38 +330,6 @@ fn revise_status(
         let _ = writeln!(text, "{name}:\t{value}");
     }
     text
-}
-
-/// The same for a file `mountinfo`, which every program of Go 1.25 reads. The numbers of mounts are those that were free
-/// on the whole machine. That of a device has to agree with `stat`, so it gets a fixed length.
-fn revise_mounts(real: &str) -> String {
-    let mut known = Vec::new();
-    let mut renumber = |id| {
-        let place = known.iter().position(|it| *it == id).unwrap_or_else(|| {
-            known.push(id);
-            known.len() - 1
-        });
-        (place + 100).to_string()
-    };
-    let mut text = String::new();
-    for (own, rest) in real.lines().filter_map(|line| line.split_once(" - ")) {
-        let fields =
-            own.split(' ').enumerate().map(|(place, field)| match (place, field.split_once(':')) {
-                (0 | 1, _) => renumber(field),
-                (2, Some(("0", minor))) => format!("0:{minor:0>7}"),
-                (6.., Some((tag, _))) => format!("{tag}:{}", renumber(field)),
-                _ => field.to_owned(),
-            });
-        let _ = writeln!(text, "{} - {rest}", Vec::from_iter(fields).join(" "));
-    }
-    text
-}
-
-#[test]
-fn mounts_keep_their_tree_and_have_the_same_length_with_any_numbers() {
-    let real = "1739 962 0:53 /a / rw - tmpfs tmpfs rw\n87 1739 254:0 /b:1 /b ro master:7 - ext4 /dev/vda rw\n";
-    let revised = "100 101 0:0000053 /a / rw - tmpfs tmpfs rw\n102 100 254:0 /b:1 /b ro master:103 - ext4 /dev/vda rw\n";
-    assert_eq!(revise_mounts(real), revised);
 }
 
 #[test]
