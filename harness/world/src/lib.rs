@@ -23,7 +23,7 @@ mod steps;
 
 pub use former_paths::*;
 #[doc(hidden)]
-pub use harness_vtime::Stream;
+pub use harness_vtime::{Execution, Stream, observe_executions};
 #[doc(hidden)]
 pub use programs::idle_parts::idle_parts;
 #[doc(hidden)]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::executables::Executable;
 use harness_explore::formats::DIGEST_TRACE;
 use harness_explore::sweep::RunKey;
 use harness_scenario::outcome::digest_trace::TraceFile;
@@ -26,6 +27,9 @@ pub struct Header {
     pub seed: u64,
     /// The scenario, settings and build.
     pub key: RunKey,
+    /// The files that real programs executed. Releases up to 0.5.0 did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub executables: Vec<Executable>,
 }
 
 /// Returns the folder of the traces: `$ANATOMY_STATE`, or `anatomy` in the user's state folder.
@@ -43,12 +47,17 @@ pub fn folder() -> PathBuf {
 }
 
 /// Saves the digest trace of a run and removes the oldest ones. Files of a newer format stay.
-pub fn save(folder: &Path, key: &RunKey, outcome: &Outcome) -> io::Result<()> {
+pub fn save(
+    folder: &Path,
+    key: &RunKey,
+    outcome: &Outcome,
+    executables: Vec<Executable>,
+) -> io::Result<()> {
     let (digest, seed, key) = (outcome.digest.clone(), outcome.seed, key.clone());
     let path = folder.join(format!("{digest}.trail"));
     std::fs::create_dir_all(folder)?;
     check_format(&path).map_err(io::Error::other)?;
-    let header = Header { format: Some(DIGEST_TRACE.latest()), digest, seed, key };
+    let header = Header { format: Some(DIGEST_TRACE.latest()), digest, seed, key, executables };
     TraceFile { header, trace: outcome.digest_trace.clone() }.write(&path)?;
     let mut traces = traces(folder)?;
     traces.retain(|(_, path)| check_format(path).is_ok());
@@ -117,7 +126,7 @@ mod tests {
         let mut outcome = fixtures::outcome(&request);
         for n in 0..TRACES_MAX + 3 {
             outcome.digest = format!("{:032x}", (n as u128) << 96);
-            save(&folder, &key, &outcome).expect("the trace is stored");
+            save(&folder, &key, &outcome, Vec::new()).expect("the trace is stored");
         }
         assert_eq!(traces(&folder).expect("the folder").len(), TRACES_MAX);
         let TraceFile { header, trace } =
@@ -143,10 +152,10 @@ mod tests {
             .expect("a file");
         let error = find(&folder, &outcome.digest).expect_err("a newer format");
         assert!(error.contains("this digest trace has format 2, which is newer"), "{error}");
-        assert!(save(&folder, &key, &outcome).is_err());
+        assert!(save(&folder, &key, &outcome, Vec::new()).is_err());
         for n in 0..=TRACES_MAX {
             outcome.digest = format!("{n:032x}");
-            save(&folder, &key, &outcome).expect("the trace is stored");
+            save(&folder, &key, &outcome, Vec::new()).expect("the trace is stored");
         }
         assert_eq!(std::fs::read_to_string(&path).expect("the file"), newer);
         std::fs::remove_dir_all(&folder).expect("the folder");

@@ -10,6 +10,7 @@ mod commands;
 mod digest_store;
 mod engine;
 mod error;
+mod executables;
 mod guard;
 mod help;
 mod inspection;

@@ -107,3 +107,32 @@ fn run_that_reaches_a_hard_limit_of_the_caller_is_not_exact() {
         assert!(reason(ulimit).to_string().contains(hint), "{ulimit}");
     }
 }
+
+#[test]
+fn replay_names_the_executed_file_that_differs() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("linux-executed-files");
+    let scenario = scenario(&folder, "greet; sleep 1000", "true", &[]);
+    let replay_after = |change: &str| {
+        let script = format!(
+            r#"cd $OUT; mkdir first second; export ANATOMY_STATE=$OUT/state PATH=$OUT/first:$OUT/second:$PATH
+            write() {{ printf '#!/bin/sh\n%s\n' "$2" > $1/greet; chmod +x $1/greet; }}
+            echo one > second/text; write second "cat $OUT/second/text"
+            digest=$(anatomy run -q '{scenario}' | sed -n 's/^ *digest *//p')
+            {change}
+            anatomy replay -q '{scenario}' --seed 0 --digest $digest | sed "s,$OUT,OUT,""#
+        );
+        shell(&script).output
+    };
+    for (change, expected) in [
+        ("write second 'echo two'", "\nOUT/second/greet has changed: its hash is "),
+        ("write first 'echo two'", "\nonly this run executed OUT/first/greet\n"),
+        ("write first 'echo two'", "\nonly the original run executed OUT/second/greet\n"),
+        ("echo two > second/text", "the executed files are the same; libraries and other files"),
+    ] {
+        let page = replay_after(change);
+        assert!(page.contains(expected) && !page.contains("bin/sleep"), "{change}: {page}");
+    }
+}

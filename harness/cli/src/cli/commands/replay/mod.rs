@@ -6,6 +6,7 @@ use crate::cli::args::OutputArgs;
 use crate::cli::digest_store::Header;
 use crate::cli::engine::Runner;
 use crate::cli::error::{CliError, Deferred};
+use crate::cli::executables::{self, Executable};
 use crate::cli::{digest_store, inspection, request};
 use args::ReplayArgs;
 use harness_explore::sweep::RunKey;
@@ -31,6 +32,7 @@ fn compare(args: &ReplayArgs, runner: Runner, deferred: &mut Deferred) -> Result
     request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
     let options =
         inspection::Options { artifacts: args.output.artifacts.as_deref(), ..Default::default() };
+    executables::start_recording();
     let outcome = options.execute(request.clone(), runner, deferred)?;
     let has_digest = expected.is_none_or(|it| outcome.digest.starts_with(it));
     // A run that stops at a time can still be compared with the beginning of the stored trace.
@@ -65,8 +67,9 @@ fn compare(args: &ReplayArgs, runner: Runner, deferred: &mut Deferred) -> Result
     }
     let mut page = format!("a different run: digest {}, expected {expected}\n", outcome.digest);
     let key = RunKey::of(&request, &request::program_hash());
-    page += &why_different(stored, &key, &request, &outcome);
-    if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
+    let executed = executables::recorded();
+    page += &why_different(stored, &key, &request, &outcome, &executed);
+    if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome, executed) {
         page += &format!("note: cannot save the digest trace: {error}\n");
     }
     print(page)?;
@@ -79,6 +82,7 @@ fn why_different(
     key: &RunKey,
     request: &Request,
     outcome: &Outcome,
+    executed: &[Executable],
 ) -> String {
     const RULE: &str = "a digest is valid only for the build that printed it";
     let build = &key.build;
@@ -95,14 +99,19 @@ fn why_different(
         }
     };
     let mut page = different_inputs(&header, key, outcome.seed);
+    let has_same_inputs = page.is_empty();
+    // With other inputs, a run is expected to execute other files.
+    if has_same_inputs && !header.executables.is_empty() {
+        page += &executables::differences(&header.executables, executed);
+    }
     if header.key.build != *build {
         let other = escape::terminal(&header.key.build);
         page +=
             &format!("the builds differ: this is {build}, the original run used {other}\n{RULE}\n");
-    } else if let Some(why) = outcome.not_exact().filter(|_| page.is_empty()) {
+    } else if let Some(why) = outcome.not_exact().filter(|_| has_same_inputs) {
         page += &format!("the build and the settings are the same, but {why}\n");
     } else if page.is_empty() && request::runs_real_programs(request) {
-        page += "the build and the settings are the same; real programs and their files were not compared\n\
+        page += "the build, the settings and the executed files are the same; libraries and other files were not compared\n\
                  `anatomy verify` shows whether two runs differ now, and in which system call\n";
     } else if page.is_empty() {
         page += "the build and all inputs are the same, so determinism is broken\n";
@@ -164,9 +173,10 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("anatomy-replay-{}", std::process::id()));
         let request = fixtures::request();
         let outcome = fixtures::outcome(&request);
-        digest_store::save(&folder, &RunKey::of(&request, "one"), &outcome).expect("a trace");
+        digest_store::save(&folder, &RunKey::of(&request, "one"), &outcome, Vec::new())
+            .expect("a trace");
         let why = |digest: &str, key: RunKey| {
-            why_different(digest_store::find(&folder, digest), &key, &request, &outcome)
+            why_different(digest_store::find(&folder, digest), &key, &request, &outcome, &[])
         };
         let mut fewer = RunKey::of(&request, "one");
         fewer.settings.set(&request.scenario, "step.1=off").expect("a step");

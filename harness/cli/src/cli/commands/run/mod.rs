@@ -11,7 +11,7 @@ use crate::cli::args::WorkerArgs;
 use crate::cli::engine::{Engine, Runner};
 use crate::cli::error::{CliError, Deferred};
 use crate::cli::recorded_run::{EventLog, RecordedRun, check_writable};
-use crate::cli::{digest_store, inspection, output, request};
+use crate::cli::{digest_store, executables, inspection, output, request};
 use args::RunArgs;
 use event_file::EventFile;
 use harness_env::real::Replacement;
@@ -81,6 +81,7 @@ fn run_and_print(
     }
     let artifacts = args.output.artifacts.as_deref();
     let options = inspection::Options { artifacts, exec: &args.exec, attach: &args.attach };
+    executables::start_recording();
     let result = options.execute(request.clone(), runner, deferred);
     // The events of a run that fails show why.
     deferred.note(events.map_or(Ok(()), EventFile::finish));
@@ -123,7 +124,9 @@ fn run_and_print(
         output::print_result(&terminal::run_screen(&scenario, &outcome));
     }
     let key = RunKey::of(&request, &request::program_hash());
-    if let Err(error) = digest_store::save(&digest_store::folder(), &key, &outcome) {
+    if let Err(error) =
+        digest_store::save(&digest_store::folder(), &key, &outcome, executables::recorded())
+    {
         output::print_message(&format!(
             "note: cannot save the digest trace for `replay`: {error}\n"
         ));
