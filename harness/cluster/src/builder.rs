@@ -1,5 +1,6 @@
 //! Configures a simulation.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use harness_env::WallTime;
@@ -8,6 +9,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
 use crate::hosts::TEST_HOST;
+use crate::search::Detail;
 use crate::{Etcd, Schedule};
 
 /// Returns a simulation builder. By default, the simulation has only the hosts that the test adds.
@@ -24,6 +26,10 @@ pub fn sim() -> Builder {
         budget: 500,
         cpu_limit: Duration::from_secs(10),
         schedule: None,
+        fault_durations: None,
+        keeps_going: false,
+        real_time_limit: None,
+        detail: Detail::REPORT,
         etcd: None,
         #[cfg(feature = "kubernetes")]
         kubernetes: None,
@@ -47,6 +53,10 @@ pub struct Builder {
     pub(crate) budget: usize,
     pub(crate) cpu_limit: Duration,
     pub(crate) schedule: Option<Schedule>,
+    pub(crate) fault_durations: Option<RangeInclusive<Duration>>,
+    pub(crate) keeps_going: bool,
+    pub(crate) real_time_limit: Option<Duration>,
+    pub(crate) detail: Detail,
     pub(crate) etcd: Option<Etcd>,
     #[cfg(feature = "kubernetes")]
     pub(crate) kubernetes: Option<crate::kubernetes::Settings>,
@@ -68,6 +78,25 @@ impl Builder {
     /// Fails the test after this much virtual time. The default is 10 minutes.
     pub fn time_limit(self, time_limit: Duration) -> Self {
         Builder { time_limit, ..self }
+    }
+
+    /// Sets how long the faults of [`Sim::chaos`](crate::Sim::chaos) last. By default, they last up to 45 s.
+    ///
+    /// A [search](Self::search) tries both ends of the range at each point. For faults of minutes, also
+    /// raise the [`time_limit`](Self::time_limit) and your test's own timeouts.
+    ///
+    /// # Panics
+    /// If the range is empty, or not within 1 ms and 30 days.
+    #[track_caller]
+    pub fn fault_durations(self, range: RangeInclusive<Duration>) -> Self {
+        let [start, end] = [range.start(), range.end()].map(Duration::as_millis);
+        assert!(
+            1 <= start && start <= end && end <= 30 * 24 * 3600 * 1000,
+            "fault durations must be a range within 1 ms and 30 days, not {range:?}"
+        );
+        // Schedules have whole milliseconds.
+        let [start, end] = [start, end].map(|millis| Duration::from_millis(millis as u64));
+        Builder { fault_durations: Some(start..=end), ..self }
     }
 
     /// Sets how many hosts the test can add. The default is 16; unused ones cost a little time.

@@ -6,12 +6,15 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Once, OnceLock};
 
 use harness_env::Lock;
 use harness_sim::posix::unsimulated;
+use harness_sim::program_driver::outside;
 
 use crate::Sim;
 
@@ -61,15 +64,42 @@ impl Directory {
 
 fn create_unique() -> io::Result<PathBuf> {
     static CREATED: AtomicU64 = AtomicU64::new(0);
+    static GUARD: Once = Once::new();
     let parent = PARENT.get().cloned().unwrap_or_else(std::env::temp_dir);
+    let prefix = format!("anatomy-{:07}-", std::process::id());
+    if PARENT.get().is_none() {
+        let prefix = parent.join(&prefix);
+        // A run's own thread cannot start programs.
+        GUARD.call_once(|| {
+            if Sim::current().is_some() {
+                outside(|| start_guard(prefix))
+            } else {
+                start_guard(prefix)
+            }
+        });
+    }
     loop {
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
-        let path = parent.join(format!("anatomy-{:07}-{number:06}", std::process::id()));
+        let path = parent.join(format!("{prefix}{number:06}"));
         match DirBuilder::new().mode(0o700).create(&path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             result => return result.and_then(|()| path.canonicalize()),
         }
     }
+}
+
+/// Starts a shell that waits for the end of this process. If that was killed, the shell removes its
+/// directories, and kills what the runs of a search have started.
+fn start_guard(prefix: PathBuf) {
+    const SCRIPT: &str = r#"read -r _
+        for file in "$0"*/*.group; do group=${file##*/}; kill -9 "-${group%.group}"; done
+        rm -rf -- "$0"* || { sleep 1; rm -rf -- "$0"*; }"#;
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", SCRIPT]).arg(prefix).process_group(0);
+    // Without a shell, only the clean-up after a kill is lost.
+    let guard = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    // Its input stays open until this process ends.
+    std::mem::forget(guard);
 }
 
 impl Drop for Directory {

@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use harness_sim::{Config, Digest, MachineSpec, World};
+use harness_sim::{Config, Digest, MachineSpec, World, chance};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 
 use crate::directory::Directory;
 use crate::hosts::spare_host;
-use crate::report::{Failure, Run, Transcript, print_warnings};
-use crate::search::Trace;
+use crate::report::{Failure, Run, Transcript, print_uncaptured, print_warnings};
+use crate::search::{Detail, Trace};
+use crate::seeds::number_from_env;
 use crate::stuck::stall_handler;
-use crate::{Builder, Result, Sim};
+use crate::{Builder, Result, Sim, artifacts};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -36,8 +37,15 @@ impl Builder {
         replay: String,
         test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
     ) -> Result<Run<T>, Failure> {
+        let is_replay = self.schedule.is_some() || number_from_env::<u64>("ANATOMY_SEED").is_some();
+        let builder = Builder { detail: Detail { is_replay, ..self.detail }, ..self.clone() };
         let Execution { result, digest, transcript, trace } =
-            self.execute_traced(seed, replay, test);
+            chance::ignore(|| builder.execute_traced(seed, replay, test));
+        if result.is_ok()
+            && let Some(line) = &transcript.artifacts
+        {
+            print_uncaptured(line);
+        }
         print_warnings(&transcript.warnings);
         match (result, self.schedule.as_ref().and_then(|it| trace.missing_fault(it))) {
             (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
@@ -54,9 +62,16 @@ impl Builder {
         let config = self.simulator_config(seed, &replay);
         // Destructors can use the files until the simulator has dropped all tasks.
         let directory = Arc::<Directory>::default();
-        let director = async |world| {
+        let artifacts = artifacts::requested_directory().filter(|_| self.detail.has_report);
+        let director = async |world: World| {
             let mut value = None;
             let sim = Sim::enter(world, self.clone(), directory.clone());
+            if self.detail.has_report {
+                sim.observe_io();
+            }
+            if artifacts.is_some() {
+                world.capture_packets();
+            }
             let test = async {
                 value = Some(test(sim).await?);
                 sim.finish_clients().await;
@@ -70,7 +85,14 @@ impl Builder {
             LocalSet::new().run_until(self.supervise(sim, world, test.boxed_local())).await;
             #[cfg(feature = "kubernetes")]
             sim.log_pod_problems();
-            let transcript = Transcript::new(sim, replay);
+            sim.warn_of_unread_variables();
+            let mut transcript = Transcript::new(sim, replay.clone());
+            if let Some(directory) = artifacts.filter(|_| sim.has_failed() || self.detail.is_replay)
+            {
+                let line = sim.write_artifacts(&directory, &replay, &transcript.timeline);
+                transcript.timeline += &format!("\n{line}\n");
+                transcript.artifacts = Some(line);
+            }
             let trace = sim.take_trace();
             let result = match sim.leave() {
                 Some(failure) => Err(failure),

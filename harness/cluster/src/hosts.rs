@@ -169,6 +169,9 @@ impl Sim {
     async fn run_user_code(self, main: OnceMain, env: Env) -> Result<(), String> {
         let label = process_label(&env.identity().machine, &env.identity().process);
         self.state().envs.borrow_mut().insert(self.world.current_process(), env.clone());
+        if let Some(unit) = self.caller() {
+            self.list_variables(&unit);
+        }
         let Err(error) = LocalSet::new().run_until(main(env)).await else { return Ok(()) };
         if self.world.is_caller_dead() || self.caller().is_some_and(|it| it.restarts_on_error(self))
         {

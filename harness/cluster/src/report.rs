@@ -10,9 +10,6 @@ use harness_sim::{Digest, FaultId, FaultReport};
 
 use crate::{Schedule, Sim};
 
-/// The number of faults and notes in a failure report.
-const REPORTED_ENTRIES: usize = 40;
-
 /// A run that passed.
 ///
 /// `Display` prints its faults and [notes](Sim::note), one per line and without times, for use
@@ -56,7 +53,7 @@ impl<T: fmt::Debug> fmt::Debug for Run<T> {
 /// - a host made a call that cannot be simulated, such as starting a thread; or
 /// - the [time limit](crate::Builder::time_limit) passed, or a busy loop stopped virtual time.
 ///
-/// `Display` prints the reason, the faults, the last log lines and the replay command.
+/// `Display` prints the reason, the faults and the messages around them, the last log lines and the replay command.
 #[non_exhaustive]
 pub struct Failure {
     /// The seed.
@@ -65,11 +62,18 @@ pub struct Failure {
     pub message: String,
     pub(crate) schedule: Box<Schedule>,
     pub(crate) details: String,
+    pub(crate) others: Vec<Failure>,
 }
 
 impl Failure {
     pub(crate) fn new(seed: u64, message: String, transcript: &Transcript) -> Self {
-        Failure { seed, message, schedule: Box::default(), details: transcript.details() }
+        Failure {
+            seed,
+            message,
+            schedule: Box::default(),
+            details: transcript.details(),
+            others: Vec::new(),
+        }
     }
 
     /// Returns the minimal schedule that a [search](crate::Builder::search) found. For other
@@ -77,11 +81,20 @@ impl Failure {
     pub fn schedule(&self) -> &Schedule {
         &self.schedule
     }
+
+    /// Returns the further failures that a search with [`keep_going`](crate::Builder::keep_going) has found.
+    pub fn others(&self) -> &[Failure] {
+        &self.others
+    }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}\n\n{}", self.message, self.details)
+        write!(f, "{}\n\n{}", self.message, self.details)?;
+        for (number, other) in (2..).zip(&self.others) {
+            write!(f, "\n\n--- failure {number} ---\n{other}")?;
+        }
+        Ok(())
     }
 }
 
@@ -117,7 +130,7 @@ impl Entry {
         }
     }
 
-    fn line(&self, faults: &[FaultReport]) -> String {
+    pub fn line(&self, faults: &[FaultReport]) -> String {
         format!("{}{}\n", self.text, if self.has_effect(faults) { "" } else { " (no effect)" })
     }
 }
@@ -128,6 +141,8 @@ pub(crate) struct Transcript {
     /// The faults, notes and last log lines, with their times.
     pub timeline: String,
     pub warnings: Vec<String>,
+    /// A line that says where the artifacts are.
+    pub artifacts: Option<String>,
     replay: String,
     /// An assertion after the run, such as a snapshot, also needs the logs and the seed.
     pub prints_on_panic: bool,
@@ -140,22 +155,21 @@ impl Transcript {
         let snapshot =
             entries.iter().filter(|it| !it.is_detail).map(|it| it.line(&faults)).collect();
 
-        let omitted = entries.len().saturating_sub(REPORTED_ENTRIES);
-        let mut details = match omitted {
-            0 => "faults and notes:\n".to_owned(),
-            _ => format!("faults and notes ({omitted} earlier ones omitted):\n"),
-        };
-        for entry in &entries[omitted..] {
-            details += &format!("{:9.3}s {}", entry.at.as_secs_f64(), entry.line(&faults));
-        }
-        details += &format!("{:9.3}s end of the run\n", world.now().as_secs_f64());
+        let mut details = sim.render_timeline(&entries, &faults);
         let logs = world.recent_logs();
         if !logs.is_empty() {
             details += "\nlast log lines (set RUST_LOG for more):\n";
             details.extend(logs.iter().map(|event| format!("{event}\n")));
         }
         let warnings = state.warnings.take();
-        Transcript { snapshot, timeline: details, warnings, replay, prints_on_panic: false }
+        Transcript {
+            snapshot,
+            timeline: details,
+            warnings,
+            artifacts: None,
+            replay,
+            prints_on_panic: false,
+        }
     }
 
     fn details(&self) -> String {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use harness_env::run_parallel;
+use harness_sim::chance;
 
 use crate::{Builder, Failure, Result, Run, Sim};
 
@@ -69,9 +70,8 @@ impl Builder {
         let replay = replay_command();
         let execute = |seed| self.execute(seed, replay(seed), &test);
         let seeds = [first].into_iter().chain(seeds.take_while(|_| only.is_none()));
-        let runs: Vec<_> = run_until_failure(seeds, execute, Result::is_err)
-            .into_iter()
-            .collect::<Result<_, _>>()?;
+        let results = chance::ignore(|| run_until_failure(seeds, execute, Result::is_err));
+        let runs: Vec<_> = results.into_iter().collect::<Result<_, _>>()?;
         let difference = match execute(first) {
             Ok(again) if again.to_string() != runs[0].to_string() => "different notes".to_owned(),
             Ok(again) if again.digest != runs[0].digest => "different network traffic".to_owned(),
@@ -92,7 +92,7 @@ impl Builder {
 pub(crate) fn run_until_failure<I: Send, R: Send>(
     items: impl Iterator<Item = I> + Send,
     run: impl Fn(I) -> R + Sync,
-    is_failure: fn(&R) -> bool,
+    is_failure: impl Fn(&R) -> bool + Sync,
 ) -> Vec<R> {
     let has_failed = AtomicBool::new(false);
     let mut results = BTreeMap::new();
@@ -106,7 +106,7 @@ pub(crate) fn run_until_failure<I: Send, R: Send>(
         },
         |(index, result)| _ = results.insert(index, result),
     );
-    let count = results.values().position(is_failure).map_or(usize::MAX, |index| index + 1);
+    let count = results.values().position(&is_failure).map_or(usize::MAX, |index| index + 1);
     results.into_values().take(count).collect()
 }
 

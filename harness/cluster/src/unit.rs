@@ -15,7 +15,7 @@ use crate::Sim;
 use crate::hosts::process_label;
 use crate::report::Effect;
 
-const RESTART_DELAY: Duration = Duration::from_secs(1);
+pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// A program on a host, and its latest process.
 pub(crate) struct Unit {
@@ -120,6 +120,11 @@ impl Unit {
             .map_or_else(|| process_label(&self.host, &self.name), |it| it.alias.clone())
     }
 
+    /// Returns whether it has done its work and returned.
+    pub fn has_finished(&self) -> bool {
+        self.process().exit() == Some(Exit::Returned(Ok(()))) && !self.is_stopping.get()
+    }
+
     pub fn is_client(&self) -> bool {
         self.launch.is_none() && self.pod.is_none()
     }
@@ -206,8 +211,32 @@ impl Sim {
     }
 
     fn supervise(self, unit: &Rc<Unit>) {
+        self.hint_at_kept_state(unit);
         self.state().processes.borrow_mut().insert(unit.process().id, unit.clone());
         self.world.spawn(SendWrapper::new(self.await_exit(unit.process())));
+    }
+
+    /// A failure after a restart may come from state that a real restart would have reset.
+    fn hint_at_kept_state(self, unit: &Unit) {
+        let state = self.state();
+        let is_predecessor = |(id, earlier): (&usize, &Rc<Unit>)| {
+            #[cfg(feature = "programs")]
+            if state.programs.processes.borrow().contains(id) {
+                return false;
+            }
+            let has_ended = earlier.process().id != *id || !earlier.process().is_alive();
+            earlier.name == unit.name
+                && !earlier.is_client()
+                && has_ended
+                && self.runs_user_code(*id)
+        };
+        if !unit.is_client() && state.processes.borrow().iter().any(is_predecessor) {
+            self.hint(format!(
+                "statics and C libraries such as SQLite keep their state when {} restarts; \
+                 `Program::function` resets them",
+                unit.name
+            ));
+        }
     }
 
     async fn await_exit(self, process: Process) {

@@ -1,8 +1,8 @@
 //! Overrides the system's entropy and clocks, so that libraries are deterministic as well.
 //!
 //! Libraries use both: std keys its hash maps, h2 expires reset streams, hyper writes dates. On a
-//! thread that has called [`arm`], `getrandom`, `syscall(SYS_getrandom)`, `clock_gettime` and
-//! `gethostname` return values from the seed, the virtual clock and the simulated machine. On other
+//! thread that has called [`arm`], `getrandom`, `syscall(SYS_getrandom)`, `clock_gettime`, `time`,
+//! `gettimeofday` and `gethostname` return values from the seed, the virtual clock and the simulated machine. On other
 //! threads they call the C library.
 //!
 //! The thread-locals are `const` and have no destructor, so they can be used inside calls of the C
@@ -14,6 +14,8 @@ use std::time::Duration;
 thread_local! {
     static SOURCE: Cell<Option<Source>> = const { Cell::new(None) };
     static MONOTONIC: Cell<Option<libc::timespec>> = const { Cell::new(None) };
+    /// The number of reads of that clock since it was last set.
+    static MONOTONIC_READS: Cell<u64> = const { Cell::new(0) };
     /// Nanoseconds since the Unix epoch.
     static WALL: Cell<Option<i64>> = const { Cell::new(None) };
     /// The number of wall clock reads, each of which adds a nanosecond. The count is never reset
@@ -80,6 +82,7 @@ impl Snapshot {
     pub fn restore(&self) {
         SOURCE.set(self.source);
         MONOTONIC.set(self.monotonic);
+        MONOTONIC_READS.set(0);
         WALL.set(self.wall);
         WALL_READS.set(self.wall_reads);
     }
@@ -102,6 +105,7 @@ pub fn set_clock(elapsed: Duration, wall_nanos: i64) {
     if is_armed() {
         let tv_sec = MONOTONIC_BASE + elapsed.as_secs() as i64;
         MONOTONIC.set(Some(libc::timespec { tv_sec, tv_nsec: elapsed.subsec_nanos().into() }));
+        MONOTONIC_READS.set(0);
         WALL.set(Some(wall_nanos));
     }
 }

@@ -8,6 +8,7 @@
 //! jobs gives each of them a `Server`, which forks in its place.
 
 mod run_process;
+mod stuck_thread;
 
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -20,6 +21,7 @@ use harness_env::Lock;
 use harness_env::real::HANGUP_THREAD;
 #[doc(hidden)]
 pub use run_process::{RunProcess, cpu_time, is_run_process, kill_with_parent};
+pub(crate) use stuck_thread::{backtrace_of, current_thread};
 
 /// The thread of the run, and the one that waits for its end.
 const THREADS_MAX: usize = 2;

@@ -1,18 +1,20 @@
 //! Tells the director when a process has sent, received or synced, so that it can inject a fault there.
 //!
-//! The listener runs inside the process's call. If it stops that process, the code continues up to
-//! its next socket, timer or channel, as if the fault had come a moment later.
+//! The listener runs inside the process's call. Async code cannot be suspended there, so it continues
+//! up to its next socket, timer or channel even if the listener stops its process. See
+//! [`IoEvent::can_stop`].
 
 use std::cell::{Cell, RefCell};
+use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
 use crate::process_state::{ProcessId, is_running};
 use crate::state::with_state;
-use crate::{World, current, foreign_task};
+use crate::{World, current, foreign_task, hairpin, posix, program_driver};
 
 /// The number of bytes in [`Message::head`].
-const HEAD_SIZE: usize = 96;
+const HEAD_SIZE: usize = 512;
 
 /// The kind of an [`IoEvent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,6 +32,9 @@ pub struct IoEvent {
     pub operation: Operation,
     /// `None` for a file operation.
     pub message: Option<Message>,
+    /// Whether a kill or a pause would stop the code at this call. That is true for blocking jobs,
+    /// real programs and the simulated disk.
+    pub can_stop: bool,
 }
 
 /// What was read from or written to a socket.
@@ -37,6 +42,9 @@ pub struct Message {
     pub peer: usize,
     /// Whether the process opened the connection. For UDP, whether it is the sender.
     pub is_client: bool,
+    pub is_datagram: bool,
+    /// The addresses of the sender and the receiver.
+    pub flow: [SocketAddr; 2],
     pub size: usize,
     /// The first bytes.
     pub head: Vec<u8>,
@@ -59,31 +67,55 @@ impl World {
     }
 }
 
+/// The socket of a transfer.
+#[derive(Clone, Copy)]
+pub(crate) struct Channel {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
+    pub is_client: bool,
+    pub is_datagram: bool,
+}
+
 /// Records a transfer for [`deliver`].
 #[inline(always)]
-pub(crate) fn record(
-    process: ProcessId,
-    operation: Operation,
-    peer: SocketAddr,
-    is_client: bool,
-    bytes: &[u8],
-) {
+pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel, bytes: &[u8]) {
     if HAS_LISTENER.get()
         && !bytes.is_empty()
-        && let Some(Some(peer)) = with_state(|state| state.scopes.owner(peer, &state.holders))
+        && let Some(Some(peer)) =
+            with_state(|state| state.scopes.owner(channel.peer, &state.holders))
     {
-        let head = bytes[..bytes.len().min(HEAD_SIZE)].to_vec();
-        let message = Some(Message { peer, is_client, size: bytes.len(), head });
-        PENDING.set(Some(IoEvent { process, operation, message }));
+        let mut flow = [channel.local, channel.peer].map(hairpin::resolve_socket);
+        if operation == Operation::Read {
+            flow.reverse();
+        }
+        let message = Message {
+            peer,
+            is_client: channel.is_client,
+            is_datagram: channel.is_datagram,
+            flow,
+            size: bytes.len(),
+            head: bytes[..bytes.len().min(HEAD_SIZE)].to_vec(),
+        };
+        let can_stop = can_stop();
+        PENDING.set(Some(IoEvent { process, operation, message: Some(message), can_stop }));
     }
 }
 
+fn can_stop() -> bool {
+    program_driver::is_driving() || posix::is_serving_job()
+}
+
+/// Reports a sync of the simulated disk. The caller then awaits [`stop_if_interrupted`].
 pub(crate) fn report_sync(process: ProcessId) {
-    report(process, Operation::Sync);
+    report_event(IoEvent { process, operation: Operation::Sync, message: None, can_stop: true });
 }
 
 pub(crate) fn report(process: ProcessId, operation: Operation) {
-    PENDING.set(HAS_LISTENER.get().then_some(IoEvent { process, operation, message: None }));
+    report_event(IoEvent { process, operation, message: None, can_stop: can_stop() });
+}
+
+fn report_event(event: IoEvent) {
+    PENDING.set(HAS_LISTENER.get().then_some(event));
     deliver();
 }
 
@@ -105,14 +137,21 @@ fn call_listener(event: IoEvent) {
     }
 }
 
-/// Never returns if the listener has killed the caller.
+/// Never returns if the listener has killed the caller, and waits while it has paused the caller.
 pub(crate) async fn stop_if_interrupted() {
-    if foreign_task::is_postponed() && current::is_dead() {
-        std::future::pending().await
+    if !foreign_task::is_postponed() || current::process().is_none_or(is_running) {
+        return;
+    }
+    if current::is_dead() {
+        pending().await
+    } else {
+        poll_fn(|cx| foreign_task::poll_paused(cx)).await
     }
 }
 
 pub(crate) fn drop_listener() {
     HAS_LISTENER.set(false);
     drop(LISTENER.take());
+    crate::udp::faults::drop_listener();
+    drop(crate::capture::take());
 }

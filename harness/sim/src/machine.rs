@@ -94,6 +94,7 @@ pub(crate) struct Machine {
     pub fs: Fs,
     pub fsync: Duration,
     pub disk_faults: DiskFaults,
+    pub last_disk_use: Option<Duration>,
     /// Names that a rename or a removal has freed, but not yet durably.
     pub freed_names: BTreeSet<PathBuf>,
     /// The instant at which each core becomes free.

@@ -21,7 +21,7 @@ use crate::state::{State, with_state};
 use crate::tcp::probe::remove_silently;
 use crate::tcp::removal::Cause;
 use crate::tcp::{close, expiry, probe, segment, timers};
-use crate::{process_task, udp};
+use crate::{capture, process_task, udp};
 
 /// The number of times that the driver waits for busy tasks before it collects packets anyway.
 /// Otherwise a program that never sleeps could stop the network.
@@ -103,7 +103,9 @@ fn route_outbound(outbound: &mut Vec<Packet>, now: Instant) {
         let elapsed = state.elapsed(now);
         for packet in outbound.drain(..) {
             segment::record_sent(state, now, &packet);
-            if !state.fabric.is_redundant(&packet) {
+            if state.fabric.is_redundant(&packet) {
+                capture::packet(elapsed, &packet);
+            } else {
                 route(state, now, elapsed, packet);
             }
         }
@@ -199,6 +201,7 @@ fn handle_due(now: Instant, event: NetworkEvent) {
 
 /// Passes a packet to the fabric and records it. `elapsed` is `now` as the time since the start of the run.
 fn route(state: &mut State, now: Instant, elapsed: Duration, packet: Packet) {
+    capture::packet(elapsed, &packet);
     let mut digest = PacketDigest::of(&packet);
     let reset = match &packet.payload {
         Transport::Tcp(segment) if segment.flags.rst => Some(Ends::sender(&packet, segment)),

@@ -68,6 +68,7 @@ pub(crate) fn end_process(id: ProcessId, exit: Exit) {
         }
     }
     posix::release_locks(id);
+    posix::note_stop(id);
     for task in tasks.into_values() {
         task.abort();
     }

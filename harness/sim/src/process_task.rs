@@ -82,6 +82,7 @@ impl Turn {
         // A program can catch its own panics.
         PANIC.set(None);
         posix::sharing::begin_turn(process);
+        posix::environment::switch_to(Some(process));
         watchdog::switch_to(Some(process));
         let outer_source = entropy::replace(source);
         let (outer_process, outer_cause) = current::replace(Some(process), cause);
@@ -98,6 +99,7 @@ impl Turn {
         if refused_call::is_refused(self.process) {
             end_process(self.process, Exit::Killed);
         }
+        posix::environment::switch_to(self.outer_process);
         let (_, cause) = current::replace(self.outer_process, self.outer_cause);
         panics::deliver();
         cause

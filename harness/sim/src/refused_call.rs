@@ -48,10 +48,12 @@ thread_local! {
 #[derive(Clone, Copy)]
 pub(crate) enum Call {
     BlockingSocket,
+    ClockLoop,
     Command,
     OtherDescriptor,
     Resolver,
     Runtime,
+    SharedPort,
     Signal,
     Sleep,
     Socket,
@@ -77,18 +79,33 @@ impl Call {
             Call::BlockingSocket => {
                 "a blocking socket in async code would stop all hosts. Use `tokio::net` or `spawn_blocking`"
             }
+            Call::ClockLoop => {
+                "it waits in a loop for the clock, which stands still until the code awaits something. quanta \
+                 does this to calibrate itself, for crates such as governor and moka. Run this code as a \
+                 real process with `Program::function`"
+            }
+            Call::SharedPort => {
+                "UDP sockets cannot share a port. Use one socket, or run this code as a real process with \
+                 `Program::function`"
+            }
+            Call::Command if posix::is_inside() => {
+                "an in-process host cannot start programs. Use `Program::run`, or run this code as a real \
+                 process with `Program::function`"
+            }
             Call::OtherDescriptor => {
                 "only the usual calls on TCP and UDP sockets are simulated, not Unix sockets, raw sockets or \
-                 pipes. Test this code as a real program (docs/real-programs)"
+                 pipes. Run this code as a real process with `Program::function`"
             }
-            Call::Resolver => "only `getaddrinfo` can look up names",
+            Call::Resolver => {
+                "only `getaddrinfo` can look up names. Run this code as a real process with `Program::function`"
+            }
             Call::Runtime => {
-                "there is no second runtime and no `block_in_place`. Call the async function below `main`, or \
-                 test this code as a real program (docs/real-programs)"
+                "an in-process host has no second runtime and no `block_in_place`, which `#[tokio::main]` and \
+                 actix-web need. Run this code as a real process with `Program::function`"
             }
             Call::Thread if posix::is_inside() => {
-                "the seed cannot control a free thread. Use `spawn_blocking`, join the thread before the next \
-                 `await`, or test this code as a real program (docs/real-programs)"
+                "an in-process host can only start a thread that it joins before the next `await`. Run this \
+                 code as a real process with `Program::function`"
             }
             Call::Command => {
                 "there are no other programs. Make the function that starts them a parameter, and replace \
@@ -180,11 +197,14 @@ pub(crate) fn explain_exit(status: i32) {
     let pod = posix::with_system(|system| system.hostname()).flatten();
     let name = pod.or_else(|| on_run_thread(current::machine_name));
     let text = match name.filter(|_| crate::fork::is_run_process()) {
-        Some(machine) => format!("{machine} called `process::exit({status})` at {caller}\n"),
+        Some(machine) => format!(
+            "{machine} called `process::exit({status})` at {caller}; to let a host exit and restart, run it \
+             with `Program::function`\n"
+        ),
         None => format!(
             "\nerror: the program under test calls `process::exit({status})` at {caller}, \
              which would end every test in this process. Return an error from the function \
-             instead, or test the executable with `anatomy test`, which restarts it as a pod\n"
+             instead, run it with `Program::function` in `sim()`, or test the executable with `anatomy test`\n"
         ),
     };
     // The test harness captures `eprint!`, and would not live to show it.
@@ -210,13 +230,15 @@ fn explain(call: Call, backtrace: &Backtrace) {
 
 /// Returns the functions between the C library and the program, and the line of the program. If a task of a
 /// library made the call, its function replaces the line.
-fn find_caller(backtrace: &str) -> (String, String) {
+pub(crate) fn find_caller(backtrace: &str) -> (String, String) {
     let folder = std::env::current_dir().unwrap_or_default();
     let mut lines = backtrace.lines().map(str::trim).peekable();
     let frames = std::iter::from_fn(|| {
         let line = lines.next()?;
         let function = line.split_once(": ").map_or(line, |(_, function)| function);
         let place = lines.next_if(|line| line.starts_with("at ")).map(|line| &line["at ".len()..]);
+        // The C library can have debug information too.
+        let place = place.filter(|place| place.contains(".rs:"));
         Some((function, place.map(|place| folder.join(place.trim_start_matches("./")))))
     });
     let is_own = |(function, place): &(&str, Option<PathBuf>)| match place {
@@ -239,8 +261,7 @@ fn find_caller(backtrace: &str) -> (String, String) {
         let (function, place) = frame;
         let place = place.map(|place| place.to_string_lossy().into_owned()).unwrap_or_default();
         // Tasks of libraries are called by tokio.
-        if is_end || function.contains("runtime::scheduler") || place.contains("/src/runtime/task/")
-        {
+        if is_end || function.contains("runtime::task::") || place.contains("/src/runtime/task/") {
             break;
         }
         if !place.is_empty() && !LIBRARIES.iter().any(|library| place.contains(library)) {

@@ -186,11 +186,18 @@ pub(crate) fn empty_disk(key: u64) -> Fs {
     Fs::builder().config(config).seed(key).build()
 }
 
+/// The bytes that a socket of unchanged code accepts before a write waits. Linux grows its send buffer up to
+/// 4 MiB (`tcp_wmem`), of which a part is overhead.
+pub(crate) const SEND_BUFFER: usize = 2560 * 1024;
+
 /// Creates the state of this thread, and returns the network of its machines.
 pub(crate) fn build(config: &Config) -> Net {
     // The fabric delays packets instead of dropping them, so the kernels must never retransmit.
     // They must not drop a SYN either, so `connect` applies the limit of the backlog.
-    let kernel = KernelConfig::default().mtu(MTU).retx_threshold(u32::MAX);
+    let mut kernel = KernelConfig::default().mtu(MTU).retx_threshold(u32::MAX);
+    if config.simulates_libc {
+        kernel = kernel.send_buf_cap(SEND_BUFFER);
+    }
     let mut net = Net::with_config(kernel.default_backlog(usize::MAX));
     let start = Instant::now();
     let mut machines = Vec::new();
@@ -215,6 +222,7 @@ pub(crate) fn build(config: &Config) -> Net {
             fs: empty_disk(disk_key(config.seed, &spec.name)),
             fsync: spec.fsync,
             disk_faults: Default::default(),
+            last_disk_use: None,
             freed_names: Default::default(),
             cores: vec![start; spec.cores],
             slowness: 1.0,

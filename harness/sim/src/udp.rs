@@ -4,9 +4,11 @@
 //! loses a datagram, and a [`Hold`](crate::Fault::Hold) delays it. Only on a link that a fault has changed can a
 //! datagram overtake an earlier one.
 
+pub mod faults;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -17,13 +19,13 @@ use tokio::time::Instant;
 use crate::fault::FaultId;
 use crate::flow::{FlowKey, flow_stream};
 use crate::link::Link;
-use crate::luck;
 use crate::net::wake_driver;
 use crate::network_driver::record;
 use crate::packet_digest::PacketDigest;
 use crate::process_state::ProcessId;
 use crate::state::{MTU, State, with_state};
 use crate::topology::{Path, Topology};
+use crate::{capture, luck};
 
 /// A port with this many unread arrivals drops further ones.
 pub(crate) const QUEUE_MAX: usize = 1024;
@@ -33,7 +35,7 @@ const HELD_MAX: usize = 16 * 1024;
 const HEADERS: usize = 28;
 
 /// A datagram on its way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Datagram {
     from: SocketAddr,
     to: SocketAddr,
@@ -46,6 +48,8 @@ pub(crate) struct Datagram {
 pub(crate) struct Datagrams {
     ports: BTreeMap<SocketAddr, Port>,
     held: BTreeMap<FaultId, Vec<Datagram>>,
+    /// The datagram that waits for the next one between two addresses, so that it arrives later.
+    reordered: BTreeMap<[IpAddr; 2], Datagram>,
 }
 
 struct Port {
@@ -75,6 +79,12 @@ pub(crate) fn bind(process: ProcessId, address: SocketAddr) -> io::Result<Box<dy
         Some(_) => Ok(Box::new(Handle { process, address })),
         None => Err(io::ErrorKind::AddrInUse.into()),
     }
+}
+
+/// Returns whether any process has bound this port number.
+pub(crate) fn has_server(port: u16) -> bool {
+    with_state(|state| state.datagrams.ports.keys().any(|address| address.port() == port))
+        == Some(true)
 }
 
 /// Passes a datagram that has arrived to its port.
@@ -115,6 +125,9 @@ impl State {
         let Some(&source) = self.by_ip.get(&datagram.from.ip()) else { return };
         let (now, key) = (Instant::now(), FlowKey::new(datagram.from, datagram.to));
         let mut digest = PacketDigest::of_datagram(key, datagram.bytes.as_deref());
+        if let Some(bytes) = &datagram.bytes {
+            capture::datagram(self.elapsed(now), datagram.from, datagram.to, bytes);
+        }
         let is_between_pods = self.scopes.separates_pods && datagram.from.ip() != datagram.to.ip();
         let (_, topology) = self.fabric_and_topology();
         let destination = topology.machine(datagram.to.ip());
@@ -186,9 +199,10 @@ impl Handle {
 
 impl DatagramPort for Handle {
     fn send(&self, to: SocketAddr, bytes: Vec<u8>) {
+        let fate = faults::decide(self.address, to);
         with_state(|state| {
             if to.is_ipv4() && self.port(state).is_some() {
-                state.send_datagram(Datagram { from: self.address, to, bytes: Some(bytes) });
+                state.send_with(fate, Datagram { from: self.address, to, bytes: Some(bytes) });
             }
         });
         wake_driver();

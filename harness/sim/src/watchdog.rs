@@ -14,6 +14,8 @@ use crate::fork::cpu_time;
 use crate::process_state::ProcessId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The watchdog itself uses less CPU time than this in one interval.
+const IDLE_CPU: Duration = Duration::from_millis(10);
 const NO_PROCESS: ProcessId = ProcessId::MAX;
 
 /// A poll that has not returned yet.
@@ -24,6 +26,20 @@ pub struct Stall {
     pub elapsed: Duration,
     /// The CPU time that the whole test process has used meanwhile.
     pub cpu: Duration,
+    /// The real time for which the process has lately used no CPU time.
+    pub idle: Duration,
+    /// Whether a kill or a pause has stopped a blocking job, which may hold a lock.
+    pub has_stopped_job: bool,
+    thread: libc::pthread_t,
+}
+
+impl Stall {
+    /// Returns the user's call or the library function in which the thread is stuck. This interrupts
+    /// the thread at an arbitrary place, so the process has to exit afterwards.
+    pub fn find_call(&self) -> Option<String> {
+        let backtrace = crate::fork::backtrace_of(self.thread)?;
+        Some(crate::refused_call::find_caller(&backtrace).1)
+    }
 }
 
 /// See [`Config::on_stall`](crate::Config::on_stall).
@@ -36,6 +52,9 @@ struct Progress {
     polls: AtomicU64,
     running: AtomicUsize,
     is_exempt: AtomicBool,
+    has_stopped_job: AtomicBool,
+    /// The run's thread, or that of the job whose turn it is.
+    thread: AtomicU64,
     processes: Lock<Vec<Identity>>,
 }
 
@@ -74,6 +93,16 @@ pub(crate) fn pair(sink: StallSink) -> (Watchdog, Watched) {
 pub(crate) fn install(watched: Option<Watched>) {
     IS_WATCHED.set(watched.is_some());
     WATCHED.set(watched);
+    set_thread(crate::fork::current_thread());
+}
+
+/// Records which thread runs now.
+pub(crate) fn set_thread(thread: libc::pthread_t) {
+    with_watched(|watched| watched.progress.thread.store(thread, Relaxed));
+}
+
+pub(crate) fn note_stopped_job() {
+    with_watched(|watched| watched.progress.has_stopped_job.store(true, Relaxed));
 }
 
 impl Watchdog {
@@ -82,6 +111,8 @@ impl Watchdog {
         let mut polls = 0;
         let mut elapsed = Duration::ZERO;
         let mut cpu_at_start = cpu_time();
+        let mut last_cpu = Duration::ZERO;
+        let mut idle = Duration::ZERO;
         loop {
             match self.requests.recv_timeout(INTERVAL) {
                 Ok(request) => request(),
@@ -90,12 +121,20 @@ impl Watchdog {
                     elapsed += INTERVAL;
                     let running = self.progress.running.load(Relaxed);
                     let process = self.progress.processes.lock().get(running).cloned();
-                    (self.sink)(&Stall { process, elapsed, cpu: cpu_time() - cpu_at_start });
+                    let cpu = cpu_time() - cpu_at_start;
+                    let is_idle = cpu.saturating_sub(last_cpu) < IDLE_CPU;
+                    idle = if is_idle { idle + INTERVAL } else { Duration::ZERO };
+                    last_cpu = cpu;
+                    let has_stopped_job = self.progress.has_stopped_job.load(Relaxed);
+                    let thread = self.progress.thread.load(Relaxed);
+                    (self.sink)(&Stall { process, elapsed, cpu, idle, has_stopped_job, thread });
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     polls = self.progress.polls.load(Relaxed);
                     elapsed = Duration::ZERO;
                     cpu_at_start = cpu_time();
+                    last_cpu = Duration::ZERO;
+                    idle = Duration::ZERO;
                 }
             }
         }

@@ -45,10 +45,45 @@ pub enum Chaos {
     /// Lets a request arrive but loses its reply, and resets the connection when the fault ends.
     /// The target can be the client or the server.
     LostReply,
+    /// Partitions a host or pod from one other host, in one direction or both. Both can still reach the rest.
+    PartialPartition,
+    /// Resets the TCP connections of a host or pod. New connections work.
+    ConnectionReset,
+    /// Makes name lookups fail with a temporary error.
+    DnsFailure,
+    /// Delivers each UDP datagram twice.
+    DuplicateDatagrams,
+    /// Swaps UDP datagrams with their successors.
+    ReorderDatagrams,
+    /// [Terminates](Sim::terminate) a program with 30 s of grace, and restarts it later.
+    Terminate,
+    /// Makes a host's disk writes fail for lack of space.
+    FullDisk,
 }
 
 impl Chaos {
-    /// Every kind except [`Chaos::LostReply`].
+    /// Every kind, including those that later releases add. A [search](crate::Builder::search) spends
+    /// no runs on the kinds that cannot affect their target.
+    pub const ANY: &[Chaos] = &[
+        Chaos::Kill,
+        Chaos::Pause,
+        Chaos::PowerLoss,
+        Chaos::Partition,
+        Chaos::Latency,
+        Chaos::PacketLoss,
+        Chaos::ClockSkew,
+        Chaos::SlowDisk,
+        Chaos::LostReply,
+        Chaos::PartialPartition,
+        Chaos::ConnectionReset,
+        Chaos::DnsFailure,
+        Chaos::DuplicateDatagrams,
+        Chaos::ReorderDatagrams,
+        Chaos::Terminate,
+        Chaos::FullDisk,
+    ];
+
+    /// The first eight kinds. This list does not grow, so it keeps a seed's faults; prefer [`Chaos::ANY`].
     pub const ALL: &[Chaos] = &[
         Chaos::Kill,
         Chaos::Pause,
@@ -83,7 +118,7 @@ impl Running {
 impl Sim {
     /// Injects random faults in the background, one at a time, each on one host or pod of `target`.
     ///
-    /// A fault lasts up to 45 s, and the next one follows 1 to 10 s later. Call this method again
+    /// A fault [lasts](crate::Builder::fault_durations) up to 45 s, and the next one follows 1 to 10 s later. Call this method again
     /// to let faults overlap. The individual faults appear in a failure report, but not in snapshots.
     ///
     /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
@@ -114,13 +149,21 @@ impl Sim {
                 };
                 undo.set(Some(injected));
                 self.mark_effective(entry);
-                let length = if rng.chance(0.5) { SHORT } else { LONG };
+                let [short, long] = self.fault_lengths();
+                let length = if rng.chance(0.5) { short } else { long };
                 sleep(rng.duration(length)).await;
                 undo.take().into_iter().for_each(|undo| undo());
             }
         });
         self.world.spawn(SendWrapper::new(inject_forever.map(|_: Result<(), _>| ())));
         self.activate(entry, Lasting::Chaos(Running { task, current }))
+    }
+
+    fn fault_lengths(self) -> [Range<Duration>; 2] {
+        let Some(range) = self.state().config.fault_durations.clone() else { return [SHORT, LONG] };
+        let (start, end) = range.into_inner();
+        let middle = start + (end - start) / 9;
+        [start..middle, middle..end]
     }
 
     async fn inject_random(self, target: &Target, kinds: &[Chaos], rng: &mut Rng) -> Option<Undo> {
@@ -135,20 +178,22 @@ impl Sim {
             Victim { programs, ..victims.first()?.clone() }
         };
         let request = match kind {
-            Chaos::LostReply => Some(self.next_request(victim.programs.clone()).await?),
+            Chaos::LostReply | Chaos::ConnectionReset => {
+                Some(self.next_request(victim.programs.clone()).await?)
+            }
             _ => None,
         };
-        Some(victim.inject(self, kind, request, |bound| rng.below(bound)))
+        Some(victim.inject(self, kind, request, None, |bound| rng.below(bound)))
     }
 
     async fn next_request(self, programs: Target) -> Option<Request> {
         let (sender, request) = oneshot::channel();
         self.state().request_waiters.borrow_mut().push(RequestWaiter { programs, sender });
-        self.world.on_io(|event| _ = Sim::current().inspect(|sim| sim.offer_request(&event)));
+        self.observe_io();
         timeout(GAP.end, request).await.ok()?.ok()
     }
 
-    fn offer_request(self, event: &IoEvent) {
+    pub(crate) fn offer_request(self, event: &IoEvent) {
         let state = self.state();
         let mut waiters = state.request_waiters.borrow_mut();
         waiters.retain(|waiter| !waiter.sender.is_closed());

@@ -1,6 +1,7 @@
 //! Faults, and the bookkeeping of those that last until they are ended.
 
 mod chaos;
+mod datagrams;
 mod machine;
 mod network;
 mod places;
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 
 pub use chaos::Chaos;
 pub(crate) use chaos::RequestWaiter;
-use harness_sim::FaultId;
+use harness_sim::{Fate, FaultId};
 use places::{Key, Scoped};
 pub(crate) use victim::{Request, Undo, Victim};
 
@@ -44,6 +45,7 @@ impl ActiveFault {
             Lasting::Chaos(chaos) => chaos.stop(),
             Lasting::Scheduled => self.sim.close_window(self.entry),
             Lasting::Dns(_) => {}
+            Lasting::Datagrams(..) => self.sim.world.release_reordered(),
         }
         true
     }
@@ -59,6 +61,7 @@ pub(crate) enum Lasting {
     /// Chaos whose faults come from a schedule.
     Scheduled,
     Dns(Target),
+    Datagrams(Target, Fate),
 }
 
 impl Sim {

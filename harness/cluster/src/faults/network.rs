@@ -95,6 +95,11 @@ impl Sim {
 
     /// Applies the DNS failures to a lookup. `caller` is `None` for the test.
     pub(crate) fn fails_lookup(self, caller: Option<&Unit>, host: &str) -> bool {
+        let state = self.state();
+        let process = self.world.current_process().or(state.test_process.get().map(|test| test.id));
+        if let Some((injector, process)) = state.injector.as_ref().zip(process) {
+            injector.on_call(self, process, None);
+        }
         let mut fails = false;
         for (entry, fault) in self.state().faults.borrow().iter() {
             if let Lasting::Dns(target) = fault

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use harness_sim::Exit;
 use harness_sim::io_events::{IoEvent, Operation};
 
 use crate::hosts::TEST_HOST;
@@ -10,6 +11,9 @@ use crate::unit::Unit;
 use crate::{Chaos, Sim, Target};
 
 pub(crate) type Undo = Box<dyn FnOnce()>;
+
+/// The default of Kubernetes.
+const GRACE: Duration = Duration::from_secs(30);
 
 /// The part of a target that one fault hits.
 #[derive(Clone)]
@@ -60,32 +64,31 @@ impl Victim {
         BTreeMap::from_iter(by_label).into_values().collect()
     }
 
-    /// `strength(n)` returns a number below `n`. Without a `request`, lost replies come from all hosts.
+    /// Returns what a network fault applies to.
+    pub fn network(&self) -> Target {
+        if self.is_pod { self.programs.clone() } else { Target::from(&self.host) }
+    }
+
+    /// `strength(n)` returns a number below `n`. Without a `request`, lost replies come from all
+    /// hosts. Without a `peer`, `strength` chooses the other side of a partial partition.
     pub fn inject(
         self,
         sim: Sim,
         kind: Chaos,
         request: Option<Request>,
+        peer: Option<Target>,
         mut strength: impl FnMut(u64) -> u64,
     ) -> Undo {
         let sim = Sim { is_detail: true, ..sim };
-        let Victim { host, programs, is_pod } = self;
-        let network = if is_pod { programs.clone() } else { Target::from(&host) };
+        sim.state().messages.borrow_mut().mark_fault();
+        let network = self.network();
+        let Victim { host, programs, .. } = self;
         let delay = Duration::from_millis(1 + strength(1000));
         let fault = match kind {
-            Chaos::Kill => {
-                sim.kill(&programs);
-                // A pod's kubelet restarts it.
-                return Box::new(move || _ = (!is_pod).then(|| sim.start_killed(&programs)));
-            }
-            Chaos::Pause => {
-                sim.pause(&programs);
-                return Box::new(move || sim.resume(programs));
-            }
-            Chaos::PowerLoss => {
-                sim.power_off(&host);
-                return Box::new(move || sim.power_on(host));
-            }
+            Chaos::Kill => return sim.kill_for_a_while(programs),
+            Chaos::Terminate => return sim.terminate_for_a_while(programs, GRACE),
+            Chaos::Pause => return sim.pause_for_a_while(programs),
+            Chaos::PowerLoss => return sim.power_off_for_a_while(host),
             Chaos::LostReply => {
                 let Request { client, server } =
                     request.unwrap_or(Request { client: network, server: sim.all_hosts() });
@@ -103,6 +106,43 @@ impl Victim {
             }
             Chaos::ClockSkew => sim.clock_skew(host, (strength(60_001) as f64 - 30_000.0) / 1000.0),
             Chaos::SlowDisk => sim.slow_disk(host, delay),
+            Chaos::PartialPartition => {
+                let peer = peer.unwrap_or_else(|| {
+                    let mut others = sim.state().hosts.borrow().clone();
+                    others.retain(|other| *other != host);
+                    others
+                        .get(strength(others.len().max(1) as u64) as usize)
+                        .unwrap_or(&host)
+                        .into()
+                });
+                match strength(3) {
+                    0 => sim.partition(network, peer),
+                    1 => sim.partition_one_way(network, peer),
+                    _ => sim.partition_one_way(peer, network),
+                }
+            }
+            Chaos::ConnectionReset => {
+                sim.reset_connections(network, sim.all_hosts());
+                return Box::new(|| ());
+            }
+            Chaos::DnsFailure => sim.dns_failure(network),
+            Chaos::DuplicateDatagrams => sim.duplicate_datagrams(network),
+            Chaos::ReorderDatagrams => sim.reorder_datagrams(network),
+            Chaos::FullDisk => {
+                let fault = sim.full_disk(&host);
+                return Box::new(move || {
+                    fault.end();
+                    // A simulated server such as etcd exits when it cannot write.
+                    for unit in sim.units_of(&host.into()) {
+                        let process = unit.process();
+                        if matches!(process.exit(), Some(Exit::Returned(Err(_))))
+                            && !sim.runs_user_code(process.id)
+                        {
+                            sim.relaunch(&unit);
+                        }
+                    }
+                });
+            }
         };
         Box::new(move || fault.end())
     }

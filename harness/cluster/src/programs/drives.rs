@@ -14,7 +14,7 @@ use std::time::Duration;
 use harness_sim::Process;
 use harness_sim::posix::unsimulated;
 use harness_sim::program_driver::outside;
-use harness_vtime::{Disk, Machine, Network, Root, Store};
+use harness_vtime::{Disk, Machine, Network, Root, Store, export_files};
 use tokio::sync::watch;
 
 use super::host::Start;
@@ -23,9 +23,6 @@ use super::program::Content;
 use super::{container, prepared};
 use crate::Sim;
 use crate::unit::{Mount, Unit};
-
-/// A failure report has at most this many hints.
-const HINTS_MAX: usize = 8;
 
 /// What the programs of a run share.
 #[derive(Default)]
@@ -37,7 +34,8 @@ pub(crate) struct State {
     /// The simulated processes whose real processes still exist.
     pub(super) drivers: RefCell<Vec<Weak<Process>>>,
     pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
-    hints: RefCell<BTreeSet<String>>,
+    /// All simulated processes that have driven a program.
+    pub processes: RefCell<BTreeSet<usize>>,
 }
 
 impl State {
@@ -153,15 +151,21 @@ impl Sim {
 
     /// The systematic stages of a search share one seed. If that seed kept the writes, none of them would lose any.
     fn loses_all_unsynced_writes(self) -> bool {
-        self.state().config.schedule.as_ref().is_some_and(|schedule| schedule.seed.is_none())
+        self.state()
+            .config
+            .schedule
+            .as_ref()
+            .is_some_and(|schedule| schedule.seed.is_none() || schedule.loses_all_writes)
     }
 
-    /// Adds a possible cause of a failure to the report, once.
-    pub(super) fn hint(self, text: String) {
-        let state = self.state();
-        let mut hints = state.programs.hints.borrow_mut();
-        if hints.len() < HINTS_MAX && hints.insert(text.clone()) {
-            self.log_detail(text);
+    /// Copies each program's `/data` into `directory`.
+    pub(crate) fn export_drives(self, directory: &Path) -> io::Result<()> {
+        for (path, drive) in self.state().programs.drives.borrow().iter() {
+            if !drive.host.borrow().is_empty() {
+                let path = directory.join(path.strip_prefix("hosts").unwrap_or(path));
+                export_files(&drive.machine.disk.path(), &path)?;
+            }
         }
+        Ok(())
     }
 }

@@ -164,6 +164,7 @@ impl Postgres {
             stale_files: vec!["postgres/postmaster.pid".into()],
             // As in the official image. `SIGTERM` would wait for all clients to disconnect.
             stop_signal: libc::SIGINT,
+            outlasts_disk_faults: true,
             ..server
         })
     }

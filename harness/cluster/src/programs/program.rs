@@ -27,6 +27,8 @@ pub struct Program {
     pub(super) stop_signal: i32,
     /// Files on the disk that are removed before each start.
     pub(super) stale_files: Vec<PathBuf>,
+    /// Whether it starts again after it has exited because of a disk fault, as under systemd.
+    pub(super) outlasts_disk_faults: bool,
     /// Why a recipe cannot run.
     pub(super) problem: Option<String>,
 }
@@ -64,6 +66,7 @@ impl Program {
             port: None,
             stop_signal: libc::SIGTERM,
             stale_files: Vec::new(),
+            outlasts_disk_faults: false,
             problem: None,
         }
     }

@@ -76,7 +76,7 @@ impl From<&Redis> for Program {
         let server =
             Program::new(SERVER).arg("/data/redis.conf").file("redis.conf", redis.configuration());
         match server.command.find() {
-            Ok(_) => server,
+            Ok(_) => Program { outlasts_disk_faults: true, ..server },
             Err(_) => Program::unavailable(SERVER, NOT_INSTALLED.to_owned()),
         }
     }

@@ -1,50 +1,36 @@
-//! Injects a schedule's faults into a run, and records the points for further ones.
+//! Injects a schedule's faults into a run.
 //!
 //! A *window* is the time from a `chaos` call to its end. A fault starts only if an open window allows
 //! it, and ends with that window at the latest.
+//!
+//! Async code cannot be stopped inside a call. A kill there is *deferred*: the process is paused,
+//! reaches its next `await`, and is killed in the same instant. A real kill could have come there too.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use harness_sim::Process;
 use harness_sim::io_events::{IoEvent, Operation};
-use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::points::{Counter, Point, Rank, Ranker, hash, words};
-use super::schedule::{Action, Call, Moment, Schedule, ordinal};
+use super::pins::{self, Anchor};
+use super::points::{Counter, Ranker, hash, words};
+use super::recorder::Recorder;
+use super::schedule::{Action, Call, Fault, Moment, Schedule, ordinal};
+use super::trace::{Allowance, Detail, Start, Trace};
 use crate::faults::{Request, Undo, Victim};
 use crate::hosts::TEST_HOST;
 use crate::{Chaos, Sim, Target};
 
-/// The delay of [`Moment::DuringPrevious`]. It is shorter than any fault.
+/// The delay of [`Moment::DuringPrevious`]. It is shorter than any default fault.
 const OVERLAP_DELAY: Duration = Duration::from_millis(100);
 /// How long after a fault's end its recovery is recorded.
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The seconds into a window that are points even for a victim without any I/O.
 const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
-/// A fault this close to the end of chaos comes after the test's work.
-const LAST_MOMENT: Duration = Duration::from_millis(2);
+/// The time in which a written packet leaves its host.
 const SEND_DELAY: Duration = Duration::from_millis(1);
-const BASELINE_POINTS_MAX: usize = 2000;
-const RECOVERY_POINTS_MAX: usize = 100;
-
-/// What a run tells the search.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Trace {
-    /// When each fault started, since the start of chaos.
-    pub(super) starts: Vec<Option<Duration>>,
-    /// Whether any of them stopped a program, or affected a packet, a disk or a clock.
-    pub(super) has_effect: bool,
-    /// Where another fault could start: anywhere in a baseline, or during a single fault and its recovery.
-    pub(super) points: Vec<Point>,
-    /// The number of calls, including the repeats.
-    pub(super) calls: usize,
-    /// The time from the start of chaos to its end.
-    pub(super) length: Duration,
-}
 
 impl Action {
     pub fn kind(self) -> Chaos {
@@ -58,58 +44,72 @@ impl Action {
             Action::DropPackets => Chaos::PacketLoss,
             Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
             Action::SlowDisk => Chaos::SlowDisk,
+            Action::Cut | Action::CutOutgoing | Action::CutIncoming => Chaos::PartialPartition,
+            Action::Reset => Chaos::ConnectionReset,
+            Action::FailLookups => Chaos::DnsFailure,
+            Action::Duplicate => Chaos::DuplicateDatagrams,
+            Action::Reorder => Chaos::ReorderDatagrams,
+            Action::Terminate => Chaos::Terminate,
+            Action::FillDisk => Chaos::FullDisk,
+        }
+    }
+
+    /// See [`Victim::inject`].
+    fn strength(self, bound: u64) -> u64 {
+        match self {
+            Action::ClockBack | Action::Cut => 0,
+            Action::CutOutgoing => 1,
+            _ => bound - 1,
         }
     }
 }
 
-impl Trace {
-    /// Returns the error for a pinned fault that did not start.
-    pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {
-        let fault = &schedule.faults[self.starts.iter().position(Option::is_none)?];
-        Some(format!(
-            "the pinned fault \"{fault}\" did not occur. A name is wrong, the test no longer reaches this \
-             point, or no `chaos` call allows the fault there; search again without the schedule"
-        ))
-    }
-}
-
 pub(crate) struct Injector {
-    schedule: Schedule,
+    pub(super) schedule: Schedule,
+    records_points: bool,
     start: OnceCell<Duration>,
     /// The open windows, by their log entry.
     windows: RefCell<BTreeMap<usize, Window>>,
+    /// The targets of all windows so far.
+    targets: RefCell<Vec<String>>,
     /// By the fault's index.
-    active: RefCell<BTreeMap<usize, Active>>,
-    /// The log entries of the faults that have started.
-    entries: RefCell<Vec<usize>>,
+    faults: RefCell<Vec<FaultState>>,
     calls: RefCell<Counter>,
-    /// `None` while no points are recorded.
-    ranker: RefCell<Option<Ranker>>,
+    recorder: RefCell<Recorder>,
     trace: RefCell<Trace>,
 }
 
 struct Window {
     target: Target,
+    /// The target, and the number of the call if that is ambiguous.
+    label: String,
     kinds: Vec<Chaos>,
 }
 
-struct Active {
-    window: usize,
-    undo: Undo,
+#[derive(Default)]
+struct FaultState {
+    /// The messages of the calls that have counted towards its moment.
+    messages: Vec<Vec<u8>>,
+    /// The process that is on its way to the `await` at which the fault starts.
+    deferred: Option<usize>,
+    /// Its log entry, once it has started.
+    entry: Option<usize>,
+    /// Its window and its undoing, while it lasts.
+    active: Option<(usize, Undo)>,
 }
 
 /// A victim, and what one window allows for it.
-struct Exposure {
+pub(super) struct Exposure {
     window: usize,
-    victim: Victim,
+    pub victim: Victim,
     kinds: Vec<Chaos>,
 }
 
 impl Exposure {
-    fn allows(&self, action: Action) -> bool {
+    pub fn allows(&self, action: Action) -> bool {
         // The test's own host has no programs, and cannot lose power.
-        let stops = matches!(action, Action::Kill | Action::Pause | Action::PowerOff);
-        self.kinds.contains(&action.kind()) && !(stops && self.victim.host == TEST_HOST)
+        self.kinds.contains(&action.kind())
+            && !(action.stops_programs() && self.victim.host == TEST_HOST)
     }
 }
 
@@ -117,14 +117,18 @@ impl Exposure {
 type Exposures = BTreeMap<String, Vec<Exposure>>;
 
 impl Injector {
-    pub fn new(schedule: Schedule) -> Self {
+    pub fn new(schedule: Schedule, detail: Detail) -> Self {
+        let mut recorder = Recorder::default();
+        recorder.is_baseline = schedule.faults.is_empty();
+        recorder.ranker = (detail.has_points && recorder.is_baseline).then(Ranker::default);
         Injector {
+            records_points: detail.has_points,
             start: OnceCell::new(),
             windows: RefCell::default(),
-            active: RefCell::default(),
-            entries: RefCell::default(),
+            targets: RefCell::default(),
+            faults: RefCell::new(schedule.faults.iter().map(|_| FaultState::default()).collect()),
             calls: RefCell::default(),
-            ranker: RefCell::new(schedule.faults.is_empty().then(Ranker::default)),
+            recorder: recorder.into(),
             trace: RefCell::new(Trace {
                 starts: vec![None; schedule.faults.len()],
                 ..Trace::default()
@@ -139,7 +143,7 @@ impl Injector {
 
     fn exposures(&self, victims: impl Fn(&Target) -> Vec<Victim>) -> Exposures {
         let mut exposures = Exposures::new();
-        for (&window, Window { target, kinds }) in self.windows.borrow().iter() {
+        for (&window, Window { target, kinds, .. }) in self.windows.borrow().iter() {
             for victim in victims(target) {
                 let same = exposures.entry(victim.programs.to_string()).or_default();
                 same.push(Exposure { window, victim, kinds: kinds.clone() });
@@ -154,89 +158,131 @@ impl Injector {
         })
     }
 
-    fn on_io(&self, sim: Sim, event: &IoEvent) {
-        if self.ranker.borrow().is_none() && !self.trace.borrow().starts.contains(&None) {
+    /// Handles a call of a process. `event` is `None` for a name lookup.
+    pub fn on_call(&self, sim: Sim, process: usize, event: Option<&IoEvent>) {
+        let is_waiting = self.faults.borrow().iter().any(|fault| fault.entry.is_none());
+        if !is_waiting && self.recorder.borrow().ranker.is_none() {
             return;
         }
-        // A kubelet also writes real files, but only to provide volumes.
-        if event.operation == Operation::FileChange && !sim.runs_user_code(event.process) {
-            return;
+        if event.is_some_and(|event| event.operation == Operation::FileChange) {
+            // A kubelet also writes real files, but only to provide volumes.
+            if !sim.runs_user_code(process) {
+                return;
+            }
+            self.on_file_change(sim, process);
         }
         let exposures =
-            self.exposures(|target| Vec::from_iter(Victim::of_process(sim, target, event.process)));
+            self.exposures(|target| Vec::from_iter(Victim::of_process(sim, target, process)));
         for (name, exposures) in exposures {
-            let call = call_of(sim, event);
-            let nth = self.calls.borrow_mut().next(hash((&name, &call))) + 1;
-            let rank = self.rank(|ranker| ranker.rank(&name, Some(&call), event.message.as_ref()));
-            self.trace.borrow_mut().calls += 1;
-            let moment = Moment::Call(nth, call.clone());
-            if let Some(rank) = rank {
-                self.record(
-                    sim,
-                    &exposures,
-                    moment.clone(),
-                    rank,
-                    Request::of(sim, event).is_some(),
-                );
-            }
+            let call = event.map_or(Call::Lookup, |event| call_of(sim, event));
+            let nth = self.calls.borrow_mut().next(hash((&name, counted_as(&call)))) + 1;
+            self.recorder.borrow_mut().record_call(
+                sim,
+                &exposures,
+                (nth, &call),
+                event,
+                self.now(sim),
+            );
             for (index, fault) in self.schedule.faults.iter().enumerate() {
-                if fault.victim == name && fault.moment == moment {
-                    sim.log_detail(format!("{name}: {} {call}{}", ordinal(nth), describe(event)));
-                    if fault.action == Action::PowerOff && event.operation == Operation::Write {
-                        sim.begin_after_sending(event.process, index, moment.clone());
-                    } else {
-                        self.begin(sim, index, &exposures, Request::of(sim, event));
-                    }
+                if fault.victim == name && self.is_due(index, (nth, &call), event) {
+                    let description = event.map(describe).unwrap_or_default();
+                    sim.log_detail(format!("{name}: {} {call}{description}", ordinal(nth)));
+                    self.begin_at_call(sim, index, &exposures, event);
                 }
             }
         }
     }
 
-    fn rank(&self, rank: impl FnOnce(&mut Ranker) -> Option<Rank>) -> Option<Rank> {
-        rank(self.ranker.borrow_mut().as_mut()?)
+    /// Counts a call of a fault's victim. Returns whether the fault starts at it.
+    fn is_due(&self, index: usize, (nth, call): (u32, &Call), event: Option<&IoEvent>) -> bool {
+        let fault = &self.schedule.faults[index];
+        let state = &mut self.faults.borrow_mut()[index];
+        let Moment::Call(wanted_nth, wanted) = &fault.moment else { return false };
+        if counted_as(wanted) != counted_as(call)
+            || state.entry.is_some()
+            || state.deferred.is_some()
+        {
+            return false;
+        }
+        let Some(message) = event.and_then(|event| event.message.as_ref()) else {
+            let is_too_late =
+                *wanted == Call::FileChange && wanted != call && !self.is_from_0_5(fault);
+            return nth == *wanted_nth && !is_too_late;
+        };
+        if !fault.words.iter().all(|word| pins::contains(&message.head, word)) {
+            return false;
+        }
+        state.messages.push(message.head.clone());
+        state.messages.len() == *wanted_nth as usize
     }
 
-    fn record(
+    /// Release 0.5.0 killed async code at once, and failed the file changes that it still made.
+    /// Its schedules show their bugs only in that way.
+    fn is_from_0_5(&self, fault: &Fault) -> bool {
+        let is_after_change = matches!(fault.moment, Moment::Call(_, Call::AfterFileChange));
+        !self.schedule.stops_at_awaits && fault.words.is_empty() && !is_after_change
+    }
+
+    fn begin_at_call(
         &self,
         sim: Sim,
+        index: usize,
         exposures: &[Exposure],
-        moment: Moment,
-        rank: Rank,
-        is_request: bool,
+        event: Option<&IoEvent>,
     ) {
-        let mut actions = Action::ALL.to_vec();
-        actions.retain(|action| exposures.iter().any(|it| it.allows(*action)));
-        actions.retain(|action| is_request || *action != Action::LoseReply);
-        let Victim { programs, is_pod, .. } = &exposures[0].victim;
-        let point = Point {
-            victim: programs.to_string(),
-            is_pod: *is_pod,
-            moment,
-            actions,
-            at: self.now(sim),
-            rank,
-        };
-        self.trace.borrow_mut().points.extend(Some(point).filter(|it| !it.actions.is_empty()));
+        let fault = &self.schedule.faults[index];
+        let Some(event) = event else { return self.begin(sim, index, exposures, None) };
+        let is_unstoppable = !event.can_stop && sim.runs_user_code(event.process);
+        if fault.action == Action::PowerOff && event.operation == Operation::Write {
+            // An immediate power loss would discard the packet.
+            return self.defer(sim, index, event.process, SEND_DELAY);
+        }
+        if fault.action.stops_programs() && is_unstoppable {
+            if matches!(fault.moment, Moment::Call(_, Call::FileChange)) {
+                warn_of_async_code(sim, fault);
+            } else if fault.action != Action::Pause {
+                self.faults.borrow_mut()[index].deferred = Some(event.process);
+                return self.defer(sim, index, event.process, Duration::ZERO);
+            }
+        }
+        self.begin(sim, index, exposures, Request::of(sim, event));
     }
 
-    /// Records a point for every victim, without a call.
-    fn record_all(&self, sim: Sim, moment: Moment) {
-        for (name, exposures) in self.all_exposures(sim) {
-            let is_known = self
-                .trace
-                .borrow()
-                .points
-                .iter()
-                .any(|it| it.victim == name && it.moment == moment);
-            if !is_known && let Some(rank) = self.rank(|ranker| ranker.rank(&name, None, None)) {
-                self.record(sim, &exposures, moment.clone(), rank, false);
+    /// Pauses a process, and starts a fault after `delay`.
+    fn defer(&self, sim: Sim, index: usize, process: usize, delay: Duration) {
+        let Some(process) = sim.unit_of(process).map(|unit| unit.process()) else { return };
+        sim.world.pause(&process);
+        after(sim, delay, move |injector| {
+            sim.world.resume(&process);
+            injector.faults.borrow_mut()[index].deferred = None;
+            injector.begin_at(sim, index, &injector.schedule.faults[index].moment);
+        });
+    }
+
+    fn on_file_change(&self, sim: Sim, process: usize) {
+        for (index, fault) in self.schedule.faults.iter().enumerate() {
+            if self.faults.borrow()[index].deferred == Some(process) {
+                self.trace.borrow_mut().has_late_change = true;
+                if self.is_from_0_5(fault) {
+                    warn_of_async_code(sim, fault);
+                    self.begin_at(sim, index, &fault.moment);
+                }
             }
         }
     }
 
-    /// Starts a fault if it is due at this moment without a call.
+    /// Records a point for every victim, without a call.
+    fn record_all(&self, sim: Sim, moment: &Moment) {
+        if self.recorder.borrow().ranker.is_some() {
+            for exposures in self.all_exposures(sim).values() {
+                self.recorder.borrow_mut().record_time(exposures, moment, self.now(sim));
+            }
+        }
+    }
+
+    /// Starts a fault if it is due at this moment.
     fn begin_at(&self, sim: Sim, index: usize, moment: &Moment) {
-        if let Some(fault) = self.schedule.faults.get(index).filter(|it| it.moment == *moment)
+        if let Some(fault) = self.schedule.faults.get(index).filter(|fault| fault.moment == *moment)
             && let Some(exposures) = self.all_exposures(sim).get(&fault.victim)
         {
             self.begin(sim, index, exposures, None);
@@ -245,48 +291,94 @@ impl Injector {
 
     fn begin(&self, sim: Sim, index: usize, exposures: &[Exposure], request: Option<Request>) {
         let fault = &self.schedule.faults[index];
-        let Some(Exposure { window, victim, .. }) =
-            exposures.iter().find(|it| it.allows(fault.action))
-        else {
-            return;
-        };
-        if self.trace.borrow().starts[index].is_some() {
+        let allowing =
+            Vec::from_iter(exposures.iter().filter(|exposure| exposure.allows(fault.action)));
+        let Some(Exposure { window, victim, .. }) = allowing.first() else { return };
+        let has_peer = fault.peer.as_ref().is_none_or(|peer| sim.target_names().contains(peer));
+        if !has_peer || self.faults.borrow()[index].entry.is_some() {
             return;
         }
-        self.trace.borrow_mut().starts[index] = Some(self.now(sim));
-        let strength = |bound| if fault.action == Action::ClockBack { 0 } else { bound - 1 };
-        self.entries.borrow_mut().push(sim.state().entries.borrow().len());
-        let undo = victim.clone().inject(sim, fault.action.kind(), request, strength);
-        self.active.borrow_mut().insert(index, Active { window: *window, undo });
-        self.restart_recording();
-        sim.after(OVERLAP_DELAY, move |injector| {
-            injector.record_all(sim, Moment::DuringPrevious);
+        let kind = fault.action.kind();
+        let messages = std::mem::take(&mut self.faults.borrow_mut()[index].messages);
+        let allowance =
+            |exposure: &&Exposure| self.windows.borrow()[&exposure.window].allowance(kind);
+        self.trace.borrow_mut().starts[index] = Some(Start {
+            at: self.now(sim),
+            allowances: allowing.iter().map(allowance).collect(),
+            has_effect: false,
+            anchor: messages.split_last().map(|(message, earlier)| Anchor::new(message, earlier)),
+        });
+        self.faults.borrow_mut()[index].entry = Some(sim.state().entries.borrow().len());
+        let peer = fault.peer.as_ref().map(Target::from);
+        let undo =
+            victim.clone().inject(sim, kind, request, peer, |bound| fault.action.strength(bound));
+        self.faults.borrow_mut()[index].active = Some((*window, undo));
+        self.restart_recording(index);
+        after(sim, OVERLAP_DELAY, move |injector| {
+            if injector.is_last(index) {
+                injector.record_all(sim, &Moment::DuringPrevious);
+            }
             injector.begin_at(sim, index + 1, &Moment::DuringPrevious);
         });
-        sim.after(fault.duration, move |injector| injector.end(index));
-        sim.after(fault.duration + RECOVERY, |injector| drop(injector.ranker.take()));
+        after(sim, fault.duration, move |injector| injector.end(index));
+        after(sim, fault.duration + RECOVERY, move |injector| {
+            if injector.is_last(index) {
+                injector.recorder.borrow_mut().ranker = None;
+            }
+        });
     }
 
     fn end(&self, index: usize) {
-        let active = self.active.borrow_mut().remove(&index);
-        if let Some(Active { undo, .. }) = active {
+        let active = self.faults.borrow_mut()[index].active.take();
+        if let Some((_, undo)) = active {
             undo();
-            self.restart_recording();
+            self.restart_recording(index);
         }
     }
 
-    /// The first calls during and after a single fault count as new, even if they are routine.
-    fn restart_recording(&self) {
-        self.ranker.replace((self.schedule.faults.len() == 1).then(Ranker::default));
+    fn is_last(&self, index: usize) -> bool {
+        index + 1 == self.schedule.faults.len()
     }
+
+    /// The first calls during and after the last fault count as new, even if they are routine.
+    fn restart_recording(&self, index: usize) {
+        if self.records_points && self.is_last(index) {
+            self.recorder.borrow_mut().ranker = Some(Ranker::default());
+        }
+    }
+}
+
+impl Window {
+    fn allowance(&self, kind: Chaos) -> Allowance {
+        Allowance { target: self.label.clone(), kind: format!("{kind:?}") }
+    }
+}
+
+fn warn_of_async_code(sim: Sim, fault: &Fault) {
+    let result = match fault.action {
+        Action::Pause => "so the change happens before the pause",
+        _ => "so the change fails with an I/O error, which a real crash would not cause",
+    };
+    sim.warn(format!(
+        "\"{fault}\" cannot stop async code at a file change, {result}. Search again, or run the \
+         host with `Program::function`"
+    ));
 }
 
 fn call_of(sim: Sim, event: &IoEvent) -> Call {
     let Some(message) = &event.message else {
-        return if event.operation == Operation::Sync { Call::Sync } else { Call::FileChange };
+        return match event.operation {
+            Operation::Sync => Call::Sync,
+            _ if event.can_stop => Call::FileChange,
+            _ => Call::AfterFileChange,
+        };
     };
     let peer = sim.unit_of(message.peer).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
     if event.operation == Operation::Write { Call::WriteTo(peer) } else { Call::ReadFrom(peer) }
+}
+
+fn counted_as(call: &Call) -> &Call {
+    if *call == Call::AfterFileChange { &Call::FileChange } else { call }
 }
 
 /// Helps the reader to recognise a call.
@@ -298,26 +390,49 @@ fn describe(event: &IoEvent) -> String {
     }
 }
 
+fn after(sim: Sim, delay: Duration, action: impl FnOnce(&Injector) + Send + 'static) {
+    sim.world.spawn(async move {
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        action(&sim.injector());
+    });
+}
+
 impl Sim {
     pub(crate) fn open_window(self, entry: usize, target: Target, kinds: Vec<Chaos>) {
         let injector = self.injector();
-        injector.windows.borrow_mut().insert(entry, Window { target, kinds });
+        let mut label = target.to_string();
+        injector.targets.borrow_mut().push(label.clone());
+        let calls = injector.targets.borrow().iter().filter(|known| **known == label).count();
+        if calls > 1 {
+            label += &format!(" ({} `chaos` call)", ordinal(calls as u32));
+        }
+        let window = Window { target, label, kinds };
+        injector
+            .trace
+            .borrow_mut()
+            .allowances
+            .extend(window.kinds.iter().map(|kind| window.allowance(*kind)));
+        injector.windows.borrow_mut().insert(entry, window);
         if injector.start.set(self.elapsed()).is_ok() {
-            self.world.on_io(|event| {
-                _ = Sim::current().inspect(|sim| sim.injector().on_io(*sim, &event))
-            });
+            self.observe_io();
         }
         let now = injector.now(self);
         for (index, fault) in injector.schedule.faults.iter().enumerate() {
             if let Moment::Time(time) = fault.moment
                 && time >= now
             {
-                self.after(time - now, move |it| it.begin_at(self, index, &Moment::Time(time)));
+                after(self, time - now, move |injector| {
+                    injector.begin_at(self, index, &Moment::Time(time))
+                });
             }
         }
         if injector.schedule.faults.is_empty() {
             for tick in TICKS.map(Duration::from_secs) {
-                self.after(tick, move |it| it.record_all(self, Moment::Time(now + tick)));
+                after(self, tick, move |injector| {
+                    injector.record_all(self, &Moment::Time(now + tick))
+                });
             }
         }
     }
@@ -327,65 +442,41 @@ impl Sim {
         injector.windows.borrow_mut().remove(&entry);
         injector.trace.borrow_mut().length = injector.now(self);
         for index in 0..injector.schedule.faults.len() {
-            if injector.active.borrow().get(&index).is_some_and(|it| it.window == entry) {
+            if injector.faults.borrow()[index]
+                .active
+                .as_ref()
+                .is_some_and(|(window, _)| *window == entry)
+            {
                 injector.end(index);
             }
         }
     }
 
-    /// Applies the schedule's options to a process with the user's code.
-    pub(crate) fn apply_variations(self, process: &Process) {
-        let Some(injector) = &self.state().injector else { return };
-        if injector.schedule.splits_reads {
-            self.world.split_reads(process);
-        }
-        if injector.schedule.yields_at_locks {
-            self.world.yield_at_locks(process);
-        }
-    }
-
     pub(crate) fn take_trace(self) -> Trace {
-        let Some(injector) = &self.state().injector else { return Trace::default() };
+        let state = self.state();
+        let Some(injector) = &state.injector else { return Trace::default() };
         let mut trace = injector.trace.take();
         if !injector.windows.borrow().is_empty() {
             trace.length = injector.now(self);
         }
-        let state = self.state();
-        let log = state.entries.borrow();
-        let faults = self.world.faults();
-        trace.has_effect = injector.entries.borrow().iter().any(|it| log[*it].has_effect(&faults));
-        trace.points.retain(|it| {
-            matches!(it.moment, Moment::Call(..)) || it.at + LAST_MOMENT < trace.length
-        });
-        trace.points.sort_by_key(|point| point.rank.level);
-        trace.points.truncate(if trace.starts.is_empty() {
-            BASELINE_POINTS_MAX
-        } else {
-            RECOVERY_POINTS_MAX
-        });
+        let reports = self.world.faults();
+        for (index, fault) in injector.schedule.faults.iter().enumerate() {
+            if let Some((start, entry)) =
+                trace.starts[index].as_mut().zip(injector.faults.borrow()[index].entry)
+            {
+                let is_void = fault.action == Action::Pause && fault.duration.is_zero();
+                start.has_effect = state.entries.borrow()[entry].has_effect(&reports) && !is_void;
+            }
+        }
+        injector.recorder.take().finish(
+            self,
+            injector.start.get().copied().unwrap_or_default(),
+            &mut trace,
+        );
         trace
-    }
-
-    /// Freezes the writer until its packet has left the host. An immediate power loss would discard it.
-    fn begin_after_sending(self, writer: usize, index: usize, moment: Moment) {
-        let Some(process) = self.unit_of(writer).map(|unit| unit.process()) else { return };
-        self.world.pause(&process);
-        self.after(SEND_DELAY, move |injector| {
-            self.world.resume(&process);
-            injector.begin_at(self, index, &moment);
-        });
     }
 
     fn injector(self) -> Rc<Injector> {
         self.state().injector.clone().expect("the run has a schedule")
-    }
-
-    fn after(self, delay: Duration, action: impl FnOnce(&Injector) + Send + 'static) {
-        self.world.spawn(async move {
-            if !delay.is_zero() {
-                sleep(delay).await;
-            }
-            action(&self.injector());
-        });
     }
 }

@@ -12,10 +12,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use harness_env::Lock;
 use harness_sim::fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::Detail;
+use super::progress::with_progress;
 use super::stages::{self, Outcome, Task};
 use super::trial::{Executor, Run, tail};
 use crate::directory::{Directory, PARENT};
@@ -27,6 +30,7 @@ const REQUEST: &str = "request.json";
 /// Exists once the worker has reached the search.
 const STARTED: &str = "started";
 const RESPONSE: &str = "response.json";
+const STATUS: &str = "status";
 const OUTPUT: &str = "worker.log";
 
 /// The test's setup can block in the worker, for example on a file lock that the test process holds.
@@ -55,29 +59,74 @@ pub(super) fn finished_searches() -> usize {
     FINISHED.with_borrow(Vec::len)
 }
 
+/// `depends_on_chance` says whether the test's code before the search has read something [random](harness_sim::chance).
 pub(super) fn search(
     task: &Task,
     run: &Run<'_>,
     identity: String,
+    depends_on_chance: bool,
     warm_up: impl FnOnce(),
 ) -> Outcome {
+    let on_threads = || {
+        let status = Lock::new(String::new());
+        let executor =
+            Executor { run, directory: None, show_status: &|text| *status.lock() = text };
+        with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
+    };
     let response = match (test_name(), worker_directory()) {
         (None, _) => Err("it is not on the thread of a `#[test]`".to_owned()),
         (Some(_), Some(directory)) => Ok(work(&directory, &identity, || {
             warm_up();
-            stages::search(task, &Executor { run, directory: Some(&directory) })
+            let show_status = &|text| _ = fs::write(directory.join(STATUS), text);
+            stages::search(task, &Executor { run, directory: Some(&directory), show_status })
         })),
+        // A debugger would not follow the run into another process.
+        (Some(_), None) if task.pinned.is_some() && is_traced() => Ok(on_threads()),
         (Some(test), None) => ask_worker(&test, identity)
-            .unwrap_or_else(|it| Err(format!("the test binary cannot be started again: {it}"))),
+            .unwrap_or_else(|error| {
+                Err(format!("the test binary cannot be started again: {error}"))
+            })
+            .and_then(
+                |outcome| if depends_on_chance { confirm(outcome, task, run) } else { Ok(outcome) },
+            ),
     };
     let outcome = response.unwrap_or_else(|reason| {
         let test = test_name().map(|name| format!(" in {name}")).unwrap_or_default();
         let warning = format!("the search{test} uses threads, so its runs share statics: {reason}");
         crate::report::print_warnings(&[warning]);
-        stages::search(task, &Executor { run, directory: None })
+        on_threads()
     });
     FINISHED.with_borrow_mut(|all| all.push(Outcome { output: String::new(), ..outcome.clone() }));
     outcome
+}
+
+/// Checks that the worker has searched the case of this process, by repeating its first run here.
+fn confirm(mut outcome: Outcome, task: &Task, run: &Run<'_>) -> Response {
+    let own = || run(task.first_schedule(), Detail::RESULT).fingerprint();
+    if outcome.fingerprint.is_none() || own() == outcome.fingerprint {
+        return Ok(outcome);
+    }
+    // The first run has initialised lazy statics. If the next two still differ, threads would not work either.
+    if own() == own() {
+        return Err(
+            "the code before it is random, and chose another case when it was started again"
+                .to_owned(),
+        );
+    }
+    outcome.warnings.push(
+        "the search cannot confirm that it tested the case that it was given, because its runs depend on \
+         statics. Make sure that the code before `search` does the same every time"
+            .to_owned(),
+    );
+    Ok(outcome)
+}
+
+fn is_traced() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    status
+        .lines()
+        .filter_map(|line| line.strip_prefix("TracerPid:"))
+        .any(|tracer| tracer.trim() != "0")
 }
 
 /// Programs that a worker starts inherit the variable, but have another parent.
@@ -110,7 +159,8 @@ fn ask_worker(test: &str, identity: String) -> io::Result<Response> {
             worker.kill()?;
         }
     }
-    let status = worker.wait()?;
+    let read_status = || fs::read_to_string(directory.join(STATUS)).unwrap_or_default();
+    let status = with_progress(&read_status, || worker.wait())?;
     if !directory.join(STARTED).exists() {
         return Ok(Err("the test did not reach the search when it was started again".to_owned()));
     }

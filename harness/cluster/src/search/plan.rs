@@ -8,78 +8,290 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
-use super::injector::Trace;
 use super::points::{Counter, Point, hash, log};
-use super::schedule::{Action, Fault, Moment, Schedule};
+use super::schedule::{Action, Call, Fault, Moment, Schedule};
+use super::trace::Trace;
+use crate::Builder;
 
-/// Shorter than typical election timeouts.
-pub(super) const SHORT: Duration = Duration::from_millis(500);
-/// As long as the longest random chaos, which outlasts typical leases.
-const LONG: Duration = Duration::from_secs(45);
+const DEFAULT_DURATIONS: Durations = Durations {
+    // Shorter than typical election timeouts.
+    short: Duration::from_millis(500),
+    // As long as the longest random chaos, which outlasts typical leases.
+    long: Duration::from_secs(45),
+};
 const RANDOM_FAULTS_MAX: u64 = 6;
+/// The cost of the first fault at a repeat. Each further one there costs one more.
+const REPEAT_COST: u32 = 2;
+
+#[derive(Clone, Copy)]
+pub(super) struct Durations {
+    pub short: Duration,
+    long: Duration,
+}
+
+/// A fault that could start at a point.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a> {
+    action: Action,
+    peer: Option<&'a String>,
+    duration: Duration,
+}
+
+impl Durations {
+    pub fn of(builder: &Builder) -> Self {
+        let range = builder.fault_durations.as_ref();
+        range.map_or(DEFAULT_DURATIONS, |range| Durations {
+            short: *range.start(),
+            long: *range.end(),
+        })
+    }
+
+    /// `length` is the duration of chaos in the run.
+    pub fn choices(self, point: &Point, length: Duration) -> Vec<Choice<'_>> {
+        let remaining = length.saturating_sub(point.at);
+        // If the long fault would outlast the test, its recovery would never be seen.
+        let fitting = Duration::from_secs(remaining.as_secs() * 2 / 3);
+        let fits = fitting.as_secs() >= 2
+            && fitting > self.short
+            && remaining < self.long + self.long / 10;
+        let mut choices = Vec::new();
+        for &action in &point.actions {
+            let mut durations = match action {
+                _ if is_instant(point, action) => vec![Duration::ZERO],
+                // After its shutdown, a program is as absent as after a kill.
+                Action::Terminate if point.actions.contains(&Action::Kill) => vec![self.short],
+                _ if fits => vec![self.short, fitting, self.long],
+                _ => vec![self.short, self.long],
+            };
+            durations.dedup();
+            let peers = match action.peer_word() {
+                Some(_) => Vec::from_iter(point.peers.iter().map(Some)),
+                None => vec![None],
+            };
+            for peer in peers {
+                choices.extend(durations.iter().map(|&duration| Choice { action, peer, duration }));
+            }
+        }
+        choices
+    }
+}
 
 /// The schedules of a stage that fit its budget.
 pub(super) struct Plan {
     pub schedules: Vec<Schedule>,
+    /// For each schedule, the cost of its last fault and the class of that fault's point.
+    pub origins: Vec<Origin>,
     pub candidates: usize,
 }
 
-/// A fault that could be added to a schedule.
-struct Candidate<'a> {
-    base: &'a Schedule,
-    point: &'a Point,
-    action: Action,
-    duration: Duration,
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
     cost: u32,
-    /// Whether it starts during the fault of `base`.
-    overlaps: bool,
+    class: u64,
 }
 
-/// A run with one fault that passed.
-pub(super) struct Single {
+/// A run with faults that passed.
+pub(super) struct Passed {
     pub schedule: Schedule,
+    pub origin: Origin,
     pub trace: Trace,
 }
 
-pub(super) fn singles(base: &Schedule, baseline: &Trace, budget: usize) -> Plan {
-    cheapest(candidates(base, baseline), budget)
+/// A fault that could be added to a schedule.
+#[derive(Clone)]
+struct Candidate<'a> {
+    base: &'a Schedule,
+    point: &'a Point,
+    choice: Choice<'a>,
+    cost: u32,
+    /// Whether it starts during the last fault of `base`.
+    overlaps: bool,
 }
 
-/// Prefers second faults at calls that only the first fault has caused, such as retries and recovery code.
-pub(super) fn pairs(baseline: &Trace, singles: &[Single], budget: usize) -> Plan {
-    let routine = classes(baseline);
-    let mut similar = Counter::default();
-    let mut all = Vec::new();
-    for Single { schedule, trace } in singles {
-        let first = &schedule.faults[0];
-        let Some(start) = trace.starts[0] else { continue };
-        let same_effect =
-            similar.next(hash((first.action, &first.victim, first.duration, classes(trace))));
-        for mut second in candidates(schedule, trace) {
-            let Point { victim, moment, rank, at, .. } = second.point;
-            let is_during = *at < start + first.duration;
-            let is_overlap = *moment == Moment::DuringPrevious;
-            if is_during && *victim == first.victim && second.action == first.action {
-                continue;
+pub(super) struct Planner<'a> {
+    base: &'a Schedule,
+    baseline: &'a Trace,
+    durations: Durations,
+    /// The single faults that no stage has taken yet.
+    singles: Vec<Candidate<'a>>,
+}
+
+impl<'a> Planner<'a> {
+    pub fn new(base: &'a Schedule, baseline: &'a Trace, durations: Durations) -> Self {
+        Planner { base, baseline, durations, singles: candidates(base, baseline, durations) }
+    }
+
+    /// Takes single faults at the points that are not repeats.
+    pub fn singles(&mut self, budget: usize) -> Plan {
+        let (repeats, mut first) =
+            self.singles.drain(..).partition::<Vec<_>, _>(|single| single.point.rank.is_repeat);
+        let plan = cheapest(&mut first, budget, self.durations);
+        self.singles = [first, repeats].concat();
+        plan
+    }
+
+    /// Takes from all remaining single faults. Every call gets one fault before any gets a second.
+    pub fn further_singles(&mut self, budget: usize) -> Plan {
+        Rng::from_key(0).shuffle(&mut self.singles);
+        self.singles.sort_by_key(|Candidate { point, choice, .. }| {
+            // These two repeat a request, which is what a rare request most often gets wrong.
+            let priority = [Action::LoseReply, Action::Kill]
+                .iter()
+                .position(|action| *action == choice.action);
+            (
+                penalty(choice.action, &point.moment),
+                choice.duration > self.durations.short,
+                priority.unwrap_or(2),
+            )
+        });
+        let mut earlier = Counter::default();
+        for single in self.singles.iter_mut().filter(|single| single.point.rank.is_repeat) {
+            let nth = earlier.next(hash((&single.point.victim, &single.point.moment)));
+            single.cost = REPEAT_COST + nth + u32::from(single.choice.action != Action::LoseReply);
+        }
+        cheapest(&mut self.singles, budget, self.durations)
+    }
+
+    /// Prefers second faults at calls that only the first fault has caused, such as retries and recovery code,
+    /// and a second kill at the call of the first one.
+    pub fn pairs(&self, singles: &[Passed], budget: usize) -> Plan {
+        let routine = classes(self.baseline);
+        let mut similar = Counter::default();
+        let mut all = Vec::new();
+        let mut crash_loops = Vec::new();
+        for Passed { schedule, origin, trace } in singles {
+            let first = &schedule.faults[0];
+            let same_effect =
+                similar.next(hash((first.action, &first.victim, first.duration, classes(trace))));
+            for mut second in self.successors(schedule, trace) {
+                let Point { victim, moment, rank, .. } = second.point;
+                let Choice { action, peer, duration } = second.choice;
+                let is_crash_loop = [(first.action, first.duration), (action, duration)]
+                    == [self.short_kill(); 2]
+                    && rank.class == origin.class
+                    && !second.overlaps;
+                if is_crash_loop && similar.next(hash((victim, rank.class))) == 0 {
+                    crash_loops.push(Candidate { cost: 0, ..second });
+                    continue;
+                }
+                let pair = (
+                    first.action,
+                    &first.victim,
+                    second.overlaps,
+                    rank.class,
+                    action,
+                    peer,
+                    duration,
+                );
+                let same_pair = similar.next(hash(pair));
+                let is_routine = match moment {
+                    Moment::DuringPrevious => *victim == first.victim,
+                    _ => routine.contains(&rank.class),
+                };
+                second.cost += penalty(first.action, &first.moment)
+                    + combination_penalty(first.action)
+                    + combination_penalty(action)
+                    + u32::from(is_routine)
+                    + log(same_effect.max(same_pair));
+                all.push(second);
             }
-            let same_pair = similar.next(hash((
-                first.action,
-                &first.victim,
-                is_during,
-                rank.class,
-                second.action,
-                second.duration,
-            )));
-            let is_routine =
-                if is_overlap { *victim == first.victim } else { routine.contains(&rank.class) };
-            second.cost += penalty(first.action, &first.moment)
-                + u32::from(is_routine)
-                + log(same_effect.max(same_pair));
-            all.push(Candidate { overlaps: is_during, ..second });
+        }
+        spread_over_combinations(&mut all);
+        all.extend(crash_loops);
+        cheapest(&mut all, budget, self.durations)
+    }
+
+    fn short_kill(&self) -> (Action, Duration) {
+        (Action::Kill, self.durations.short)
+    }
+
+    /// Adds a third fault at calls that only the pair has caused. It also repeats the second fault
+    /// where its call comes up again, as in a crash loop.
+    pub fn triples(&self, singles: &[Passed], pairs: &[Passed], budget: usize) -> Plan {
+        let mut known = classes(self.baseline);
+        known.extend(singles.iter().flat_map(|single| classes(&single.trace)));
+        let mut similar = Counter::default();
+        let mut all = Vec::new();
+        for Passed { schedule, origin, trace } in pairs {
+            let second = &schedule.faults[1];
+            for mut third in self.successors(schedule, trace) {
+                let Choice { action, duration, .. } = third.choice;
+                let class = third.point.rank.class;
+                let is_again =
+                    (class, action, duration) == (origin.class, second.action, second.duration);
+                if is_again || !known.contains(&class) {
+                    let first = &schedule.faults[0];
+                    third.cost += origin.cost / 2
+                        + u32::from(first.action != action)
+                        + u32::from(!is_again)
+                        + log(similar.next(hash((class, action))));
+                    all.push(third);
+                }
+            }
+        }
+        cheapest(&mut all, budget, self.durations)
+    }
+
+    /// Returns the faults that could follow the last one of a run.
+    fn successors<'b>(&self, schedule: &'b Schedule, trace: &'b Trace) -> Vec<Candidate<'b>> {
+        let Some((last, Some(start))) = schedule.faults.last().zip(trace.starts.last()) else {
+            return Vec::new();
+        };
+        let mut all = candidates(schedule, trace, self.durations);
+        for next in &mut all {
+            next.overlaps = next.point.at < start.at + last.duration;
+        }
+        all.retain(|next| {
+            !(next.overlaps
+                && next.point.victim == last.victim
+                && next.choice.action == last.action)
+        });
+        all
+    }
+
+    /// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
+    pub fn random(&self, seed: u64) -> Schedule {
+        let rng = &mut Rng::from_key(seed);
+        let Durations { short, long } = self.durations;
+        let points = &self.baseline.points;
+        let points = &points[..points.partition_point(|point| !point.rank.is_repeat).max(1)];
+        let mut faults = Vec::new();
+        for _ in 0..=rng.below(RANDOM_FAULTS_MAX) {
+            let point = rng.pick(points).expect("the baseline has points");
+            let action = *rng.pick(&point.actions).expect("a point has actions");
+            let moment = match (rng.below(4), &point.moment) {
+                (0, Moment::Call(nth, call)) => {
+                    Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
+                }
+                _ if action == Action::LoseReply => point.moment.clone(),
+                (1, _) if !faults.is_empty() => Moment::DuringPrevious,
+                (2, _) | (_, Moment::Time(_)) => {
+                    Moment::Time(whole_millis(rng.duration(Duration::ZERO..self.baseline.length)))
+                }
+                _ => point.moment.clone(),
+            };
+            let longest = long / *rng.pick(&[45, 9, 3, 1]).expect("it is not empty");
+            let steps = (longest.as_millis() / short.as_millis()).max(1);
+            let duration = short * (1 + rng.below(steps as u64) as u32);
+            let duration = if is_instant(point, action) { Duration::ZERO } else { duration };
+            let peer = action.peer_word().and_then(|_| rng.pick(&point.peers)).cloned();
+            faults.push(Fault {
+                action,
+                victim: point.victim.clone(),
+                peer,
+                moment,
+                words: Vec::new(),
+                duration,
+            });
+        }
+        Schedule {
+            faults,
+            splits_reads: rng.chance(0.3),
+            yields_at_locks: rng.chance(0.5),
+            seed: Some(seed),
+            ..self.base.clone()
         }
     }
-    spread_over_combinations(&mut all);
-    cheapest(all, budget)
 }
 
 /// Far more pairs look new than fit the budget, so each combination of victims and second fault gets its turn.
@@ -89,7 +301,7 @@ fn spread_over_combinations(pairs: &mut [Candidate<'_>]) {
     for second in pairs {
         let first = &second.base.faults[0];
         let combination =
-            hash((&first.victim, &second.point.victim, second.action, second.overlaps));
+            hash((&first.victim, &second.point.victim, second.choice.action, second.overlaps));
         second.cost += log(earlier.next(combination));
     }
 }
@@ -102,46 +314,8 @@ fn sort_by_cost(candidates: &mut [Candidate<'_>]) {
 /// Runs without faults, but with split reads and extra yields. The first one has the baseline's seed.
 pub(super) fn variations(base: &Schedule, seed: u64, count: usize) -> Vec<Schedule> {
     let seeds = [base.seed].into_iter().chain((1..).map(|offset| Some(seed.wrapping_add(offset))));
-    seeds
-        .take(count)
-        .map(|seed| Schedule {
-            faults: Vec::new(),
-            splits_reads: true,
-            yields_at_locks: true,
-            seed,
-        })
-        .collect()
-}
-
-/// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
-pub(super) fn random(baseline: &Trace, seed: u64) -> Schedule {
-    let rng = &mut Rng::from_key(seed);
-    let mut faults = Vec::new();
-    for _ in 0..=rng.below(RANDOM_FAULTS_MAX) {
-        let point = rng.pick(&baseline.points).expect("the baseline has points");
-        let action = *rng.pick(&point.actions).expect("a point has actions");
-        let moment = match (rng.below(4), &point.moment) {
-            (0, Moment::Call(nth, call)) => {
-                Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
-            }
-            _ if action == Action::LoseReply => point.moment.clone(),
-            (1, _) if !faults.is_empty() => Moment::DuringPrevious,
-            (2, _) | (_, Moment::Time(_)) => {
-                Moment::Time(whole_millis(rng.duration(Duration::ZERO..baseline.length)))
-            }
-            _ => point.moment.clone(),
-        };
-        let longest = *rng.pick(&[1, 5, 15, LONG.as_secs()]).expect("it is not empty");
-        let duration = SHORT * (1 + rng.below(2 * longest) as u32);
-        let duration = if is_instant(point, action) { Duration::ZERO } else { duration };
-        faults.push(Fault { action, victim: point.victim.clone(), moment, duration });
-    }
-    Schedule {
-        faults,
-        splits_reads: rng.chance(0.3),
-        yields_at_locks: rng.chance(0.5),
-        seed: Some(seed),
-    }
+    let vary = |seed| Schedule { splits_reads: true, yields_at_locks: true, seed, ..base.clone() };
+    seeds.take(count).map(vary).collect()
 }
 
 pub(super) fn whole_millis(time: Duration) -> Duration {
@@ -152,59 +326,73 @@ fn classes(trace: &Trace) -> BTreeSet<u64> {
     trace.points.iter().map(|point| point.rank.class).collect()
 }
 
-fn candidates<'a>(base: &'a Schedule, trace: &'a Trace) -> Vec<Candidate<'a>> {
+fn candidates<'a>(
+    base: &'a Schedule,
+    trace: &'a Trace,
+    durations: Durations,
+) -> Vec<Candidate<'a>> {
     let mut all = Vec::new();
     for point in &trace.points {
-        for &action in &point.actions {
-            let cost = point.rank.level + penalty(action, &point.moment);
-            let durations = durations(point, action, trace.length.saturating_sub(point.at));
-            all.extend(durations.into_iter().map(|duration| Candidate {
-                base,
-                point,
-                action,
-                duration,
-                cost,
-                overlaps: false,
-            }));
+        for choice in durations.choices(point, trace.length) {
+            let cost = point.rank.level + penalty(choice.action, &point.moment);
+            all.push(Candidate { base, point, choice, cost, overlaps: false });
         }
     }
     all
 }
 
-fn durations(point: &Point, action: Action, remaining: Duration) -> Vec<Duration> {
-    // If the long fault would outlast the test, its recovery would never be seen.
-    let fitting = Duration::from_secs(remaining.as_secs() * 2 / 3);
-    match fitting.as_secs() {
-        _ if is_instant(point, action) => vec![Duration::ZERO],
-        2.. if remaining < LONG + LONG / 10 => vec![SHORT, fitting, LONG],
-        _ => vec![SHORT, LONG],
-    }
-}
-
 fn is_instant(point: &Point, action: Action) -> bool {
-    point.is_pod && action == Action::Kill
+    action == Action::Reset || (point.is_pod && matches!(action, Action::Kill | Action::Terminate))
 }
 
 /// Gradual faults depend less on the exact call.
 fn penalty(action: Action, moment: &Moment) -> u32 {
     match (action, moment) {
-        (Action::Kill | Action::Pause | Action::PowerOff, _) => 0,
-        (Action::Isolate | Action::LoseReply, _) | (_, Moment::Time(_)) => 0,
+        (_, Moment::Time(_)) => 0,
+        _ if action.stops_programs() => 0,
+        (Action::Isolate | Action::LoseReply | Action::Reset | Action::FailLookups, _) => 0,
+        (Action::FillDisk, Moment::Call(_, Call::Sync | Call::FileChange)) => 0,
+        (Action::Duplicate | Action::Reorder, Moment::Call(..)) => 0,
+        (Action::Cut | Action::CutOutgoing | Action::CutIncoming, _) => 2,
         _ => 3,
     }
 }
 
-fn cheapest(mut candidates: Vec<Candidate<'_>>, budget: usize) -> Plan {
-    sort_by_cost(&mut candidates);
-    let schedules = candidates.iter().take(budget).map(
-        |&Candidate { base, point, action, duration, .. }| {
-            base.with(Fault {
-                action,
-                victim: point.victim.clone(),
-                moment: point.moment.clone(),
-                duration,
-            })
-        },
-    );
-    Plan { schedules: schedules.collect(), candidates: candidates.len() }
+/// In a pair, these mostly lead to the same recovery as a kill, a partition or a lost reply.
+fn combination_penalty(action: Action) -> u32 {
+    match action {
+        Action::Cut
+        | Action::CutOutgoing
+        | Action::CutIncoming
+        | Action::Reset
+        | Action::Terminate => 2,
+        Action::ClockForward | Action::ClockBack | Action::DelayPackets | Action::DropPackets => 1,
+        _ => 0,
+    }
+}
+
+/// Removes the cheapest candidates, and returns their schedules.
+fn cheapest(candidates: &mut Vec<Candidate<'_>>, budget: usize, durations: Durations) -> Plan {
+    sort_by_cost(candidates);
+    let mut plan =
+        Plan { schedules: Vec::new(), origins: Vec::new(), candidates: candidates.len() };
+    for Candidate { base, point, choice, cost, .. } in
+        candidates.drain(..budget.min(plan.candidates))
+    {
+        let Choice { action, peer, duration } = choice;
+        let mut schedule = base.clone();
+        // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave it to the seed.
+        schedule.loses_all_writes |= action == Action::PowerOff && duration == durations.short;
+        schedule.faults.push(Fault {
+            action,
+            victim: point.victim.clone(),
+            peer: peer.cloned(),
+            moment: point.moment.clone(),
+            words: Vec::new(),
+            duration,
+        });
+        plan.schedules.push(schedule);
+        plan.origins.push(Origin { cost, class: point.rank.class });
+    }
+    plan
 }

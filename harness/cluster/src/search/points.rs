@@ -1,9 +1,9 @@
-//! Records the points of a run at which a fault could start, and thins out the repeats.
+//! Ranks the points of a run at which a fault could start, and marks the repeats.
 //!
 //! Two calls have the same *shape* if they have the same victim, peer and size, and follow calls of
 //! the same size. They are in the same *class* if their content also looks alike. Of 1,000 equal
-//! heartbeats, numbers 0 to 4, 8, 16 and so on are kept, with rising levels. One payment among them
-//! starts a new class, and gets a low level again.
+//! heartbeats, numbers 0 to 4, 8, 16 and so on get rising levels, and the others are repeats. One
+//! payment among them starts a new class, and gets a low level again.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,6 +16,8 @@ use super::schedule::{Action, Call, Moment};
 
 /// Shorter runs of letters also occur in binary counters.
 const WORD_MIN: usize = 3;
+/// Only the words in this many bytes tell messages apart.
+const COMPARED_BYTES: usize = 96;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Point {
@@ -24,6 +26,8 @@ pub(super) struct Point {
     pub moment: Moment,
     /// The faults that can start here.
     pub actions: Vec<Action>,
+    /// The hosts or pods from which the victim can be partitioned here.
+    pub peers: Vec<String>,
     /// The time since the start of chaos.
     pub at: Duration,
     pub rank: Rank,
@@ -34,6 +38,10 @@ pub(super) struct Rank {
     pub class: u64,
     /// 0 for something new. It grows with the logarithm of the number of similar points before.
     pub level: u32,
+    /// A repeat gets faults only from the budget that the other stages leave.
+    pub is_repeat: bool,
+    /// Whether it is the first call of its shape.
+    pub is_new: bool,
 }
 
 #[derive(Default)]
@@ -50,13 +58,8 @@ pub(super) struct Ranker {
 }
 
 impl Ranker {
-    /// Returns `None` for a repeat that is not worth keeping. Without a call, it ranks a point in time.
-    pub fn rank(
-        &mut self,
-        victim: &str,
-        call: Option<&Call>,
-        message: Option<&Message>,
-    ) -> Option<Rank> {
+    /// Without a call, it ranks a point in time.
+    pub fn rank(&mut self, victim: &str, call: Option<&Call>, message: Option<&Message>) -> Rank {
         let kind = hash((victim, call));
         let sized = hash((kind, message.map(|it| it.size)));
         let previous = call.and_then(|_| self.previous.insert(hash(victim), sized));
@@ -69,7 +72,7 @@ impl Ranker {
         // A chatty connection must not crowd out the others, even if all its messages differ.
         let level = log(repeats) + log(variants) + log(shapes / 8);
         let is_kept = [repeats, variants].iter().all(|it| *it <= 4 || it.is_power_of_two());
-        is_kept.then_some(Rank { class, level })
+        Rank { class, level, is_repeat: !is_kept, is_new: repeats == 0 && variants == 0 }
     }
 }
 
@@ -98,6 +101,7 @@ pub(super) fn hash(value: impl Hash) -> u64 {
 
 /// Returns the readable words of a message.
 pub(super) fn words(bytes: &[u8]) -> Vec<&str> {
+    let bytes = &bytes[..bytes.len().min(COMPARED_BYTES)];
     let runs = bytes.split(|byte| !byte.is_ascii_alphabetic()).filter(|run| run.len() >= WORD_MIN);
     runs.filter_map(|run| str::from_utf8(run).ok()).collect()
 }
@@ -106,8 +110,17 @@ pub(super) fn words(bytes: &[u8]) -> Vec<&str> {
 fn rare_message_ranks_before_later_heartbeats() {
     let mut ranker = Ranker::default();
     let mut level = |text: String| {
-        let message = Message { peer: 0, is_client: true, size: text.len(), head: text.into() };
-        ranker.rank("a", Some(&Call::WriteTo("b".into())), Some(&message)).map(|it| it.level)
+        let flow = [([10, 0, 0, 1], 1).into(); 2];
+        let message = Message {
+            peer: 0,
+            is_client: true,
+            is_datagram: false,
+            flow,
+            size: text.len(),
+            head: text.into(),
+        };
+        let rank = ranker.rank("a", Some(&Call::WriteTo("b".into())), Some(&message));
+        (!rank.is_repeat).then_some(rank.level)
     };
     let heartbeats = Vec::from_iter((1000..2000).filter_map(|it| level(format!("PING {it}"))));
     assert_eq!(heartbeats, [0, 0, 1, 2, 2, 3, 4, 5, 6, 7, 8, 9, 10]);

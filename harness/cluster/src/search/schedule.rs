@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 const EMPTY: &str = "no faults";
 const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
+const STOP_AT_AWAITS: &str = "stop at the next await";
+const LOSE_ALL_WRITES: &str = "lose all unsynced writes";
 const AT_START: &str = "at the start of chaos";
 const DURING_PREVIOUS: &str = "during the previous fault";
 
@@ -27,6 +29,12 @@ pub struct Schedule {
     pub(super) faults: Vec<Fault>,
     pub(super) splits_reads: bool,
     pub(super) yields_at_locks: bool,
+    /// Whether a kill in async code waits for the next `await`. In 0.5.0, later file changes failed instead.
+    #[serde(default)]
+    pub(super) stops_at_awaits: bool,
+    /// Whether a power loss leaves no part of an unsynced write. Otherwise the seed decides.
+    #[serde(default)]
+    pub(crate) loses_all_writes: bool,
     /// `None` for the builder's seed.
     pub(crate) seed: Option<u64>,
 }
@@ -36,8 +44,14 @@ pub(super) struct Fault {
     pub action: Action,
     /// A host, `PROGRAM on HOST`, or a pod's alias.
     pub victim: String,
+    /// The other side of a partial partition.
+    #[serde(default)]
+    pub peer: Option<String>,
     pub moment: Moment,
-    /// Zero for a killed pod, because its kubelet decides.
+    /// Only calls whose message has all of these words count for the moment.
+    #[serde(default)]
+    pub words: Vec<String>,
+    /// Zero for a reset, and for a killed pod, because its kubelet decides.
     pub duration: Duration,
 }
 
@@ -55,8 +69,12 @@ pub(super) enum Call {
     WriteTo(String),
     ReadFrom(String),
     Sync,
-    /// The fault comes before this call, and after all others.
+    /// The fault comes before this call.
     FileChange,
+    /// The same calls as `FileChange`. Async code can only be stopped after one.
+    AfterFileChange,
+    /// The fault comes before this call.
+    Lookup,
 }
 
 /// A kind of chaos with a fixed strength.
@@ -72,10 +90,19 @@ pub(super) enum Action {
     ClockForward,
     ClockBack,
     SlowDisk,
+    Cut,
+    CutOutgoing,
+    CutIncoming,
+    Reset,
+    FailLookups,
+    Duplicate,
+    Reorder,
+    Terminate,
+    FillDisk,
 }
 
 impl Action {
-    pub const ALL: [Action; 10] = [
+    pub const ALL: [Action; 19] = [
         Action::Kill,
         Action::Pause,
         Action::PowerOff,
@@ -86,7 +113,29 @@ impl Action {
         Action::ClockForward,
         Action::ClockBack,
         Action::SlowDisk,
+        Action::Cut,
+        Action::CutOutgoing,
+        Action::CutIncoming,
+        Action::Reset,
+        Action::FailLookups,
+        Action::Duplicate,
+        Action::Reorder,
+        Action::Terminate,
+        Action::FillDisk,
     ];
+
+    pub fn stops_programs(self) -> bool {
+        matches!(self, Action::Kill | Action::Pause | Action::PowerOff | Action::Terminate)
+    }
+
+    /// Returns the word between the victim and the peer, if the action has a peer.
+    pub fn peer_word(self) -> Option<&'static str> {
+        match self {
+            Action::Cut | Action::CutIncoming => Some("from"),
+            Action::CutOutgoing => Some("to"),
+            _ => None,
+        }
+    }
 
     fn words(self) -> &'static str {
         match self {
@@ -100,6 +149,15 @@ impl Action {
             Action::ClockForward => "advance the clock of ",
             Action::ClockBack => "set back the clock of ",
             Action::SlowDisk => "slow the disk of ",
+            Action::Cut => "partition ",
+            Action::CutOutgoing => "drop the packets from ",
+            Action::CutIncoming => "drop the packets to ",
+            Action::Reset => "reset the connections of ",
+            Action::FailLookups => "fail the lookups of ",
+            Action::Duplicate => "duplicate the datagrams of ",
+            Action::Reorder => "reorder the datagrams of ",
+            Action::Terminate => "terminate ",
+            Action::FillDisk => "fill the disk of ",
         }
     }
 }
@@ -110,16 +168,12 @@ impl Schedule {
         self.faults.len()
     }
 
-    pub(super) fn with(&self, fault: Fault) -> Schedule {
-        let mut schedule = self.clone();
-        schedule.faults.push(fault);
-        schedule
-    }
-
     pub(super) fn items(&self) -> Vec<String> {
         let mut items = Vec::from_iter(self.faults.iter().map(Fault::to_string));
         items.extend(self.splits_reads.then(|| SPLIT_READS.to_owned()));
         items.extend(self.yields_at_locks.then(|| YIELD_AT_LOCKS.to_owned()));
+        items.extend(self.stops_at_awaits.then(|| STOP_AT_AWAITS.to_owned()));
+        items.extend(self.loses_all_writes.then(|| LOSE_ALL_WRITES.to_owned()));
         items.extend(self.seed.map(|seed| format!("seed {seed}")));
         if items.is_empty() { vec![EMPTY.to_owned()] } else { items }
     }
@@ -133,6 +187,8 @@ impl Schedule {
             (EMPTY, _) => {}
             (SPLIT_READS, _) => self.splits_reads = true,
             (YIELD_AT_LOCKS, _) => self.yields_at_locks = true,
+            (STOP_AT_AWAITS, _) => self.stops_at_awaits = true,
+            (LOSE_ALL_WRITES, _) => self.loses_all_writes = true,
             (_, Some(seed)) => self.seed = Some(seed.parse().ok()?),
             (_, None) => self.faults.push(parse_fault(item)?),
         }
@@ -149,14 +205,20 @@ impl Display for Schedule {
 impl Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{} ", self.action.words(), self.victim)?;
+        if let Some((word, peer)) = self.action.peer_word().zip(self.peer.as_ref()) {
+            write!(f, "{word} {peer} ")?;
+        }
         match &self.moment {
             Moment::Time(Duration::ZERO) => f.write_str(AT_START)?,
             Moment::Time(time) => write!(f, "after {} of chaos", duration_text(*time))?,
-            Moment::Call(nth, call @ Call::FileChange) => {
+            Moment::Call(nth, call @ (Call::FileChange | Call::Lookup)) => {
                 write!(f, "before its {} {call}", ordinal(*nth))?
             }
             Moment::Call(nth, call) => write!(f, "after its {} {call}", ordinal(*nth))?,
             Moment::DuringPrevious => f.write_str(DURING_PREVIOUS)?,
+        }
+        if !self.words.is_empty() {
+            write!(f, " containing {}", self.words.join(" "))?;
         }
         if self.duration.is_zero() {
             Ok(())
@@ -172,12 +234,13 @@ impl Display for Call {
             Call::WriteTo(peer) => write!(f, "write to {peer}"),
             Call::ReadFrom(peer) => write!(f, "read from {peer}"),
             Call::Sync => f.write_str("sync"),
-            Call::FileChange => f.write_str("file change"),
+            Call::FileChange | Call::AfterFileChange => f.write_str("file change"),
+            Call::Lookup => f.write_str("name lookup"),
         }
     }
 }
 
-pub(super) fn ordinal(number: u32) -> String {
+pub(crate) fn ordinal(number: u32) -> String {
     let suffix = match (number % 100, number % 10) {
         (11..=13, _) => "th",
         (_, 1) => "st",
@@ -235,13 +298,28 @@ fn parse_fault(text: &str) -> Option<Fault> {
     let (text, duration) = text.split_once(", for ").unwrap_or((text, "0s"));
     let action = Action::ALL.into_iter().find(|action| text.starts_with(action.words()))?;
     let words = Vec::from_iter(text[action.words().len()..].split(' '));
-    let (victim, moment) =
-        words.split_at_checked(if words.get(1) == Some(&"on") { 3 } else { 1 })?;
+    let (victim, rest) = words.split_at_checked(if words.get(1) == Some(&"on") { 3 } else { 1 })?;
+    let (peer, rest) = match (action.peer_word(), rest) {
+        (None, _) => (None, rest),
+        (Some(expected), [word, peer, rest @ ..]) if *word == expected => (Some(*peer), rest),
+        (Some(_), _) => return None,
+    };
+    let (moment, words) = match rest {
+        ["after", "its", _, _, _, _, "containing", words @ ..] if !words.is_empty() => {
+            (&rest[..6], words)
+        }
+        _ => (rest, &[][..]),
+    };
     Some(Fault {
         action,
         victim: victim.join(" "),
+        peer: peer.map(str::to_owned),
         moment: parse_moment(moment)?,
+        words: words.iter().map(|word| (*word).to_owned()).collect(),
         duration: parse_duration(duration)?,
+    })
+    .filter(|fault| {
+        fault.words.iter().all(|word| word.chars().all(|letter| letter.is_ascii_alphabetic()))
     })
 }
 
@@ -251,6 +329,8 @@ fn parse_moment(words: &[&str]) -> Option<Moment> {
         ["after", "its", nth, "read", "from", peer] => (nth, Call::ReadFrom(peer.to_owned())),
         ["after", "its", nth, "sync"] => (nth, Call::Sync),
         ["before", "its", nth, "file", "change"] => (nth, Call::FileChange),
+        ["after", "its", nth, "file", "change"] => (nth, Call::AfterFileChange),
+        ["before", "its", nth, "name", "lookup"] => (nth, Call::Lookup),
         ["after", time, "of", "chaos"] => return parse_duration(time).map(Moment::Time),
         _ if words.join(" ") == AT_START => return Some(Moment::Time(Duration::ZERO)),
         _ => return (words.join(" ") == DURING_PREVIOUS).then_some(Moment::DuringPrevious),
@@ -275,14 +355,18 @@ mod tests {
     use super::*;
 
     fn faults() -> impl Strategy<Value = Fault> {
-        let names =
-            || select(&["a", "on", "after", "web#2", "db.eu-1"][..]).prop_map(str::to_owned);
+        let names = || {
+            select(&["a", "on", "after", "containing", "web#2", "db.eu-1"][..])
+                .prop_map(str::to_owned)
+        };
         let durations = || (0..200_u64).prop_map(|it| Duration::from_millis(it * 250));
         let calls = prop_oneof![
             names().prop_map(Call::WriteTo),
             names().prop_map(Call::ReadFrom),
             Just(Call::Sync),
-            Just(Call::FileChange)
+            Just(Call::FileChange),
+            Just(Call::AfterFileChange),
+            Just(Call::Lookup)
         ];
         let moments = prop_oneof![
             durations().prop_map(Moment::Time),
@@ -290,8 +374,22 @@ mod tests {
             Just(Moment::DuringPrevious),
         ];
         let victims = prop_oneof![names(), Just("etcd on etcd-2".to_owned())];
-        (select(&Action::ALL[..]), victims, moments, durations()).prop_map(
-            |(action, victim, moment, duration)| Fault { action, victim, moment, duration },
+        let words = select(&["", "COMMIT", "POST for containing"][..]);
+        (select(&Action::ALL[..]), victims, names(), moments, words, durations()).prop_map(
+            |(action, victim, peer, moment, words, duration)| {
+                let has_message =
+                    matches!(moment, Moment::Call(_, Call::WriteTo(_) | Call::ReadFrom(_)));
+                let words =
+                    words.split_whitespace().filter(|_| has_message).map(str::to_owned).collect();
+                Fault {
+                    action,
+                    victim,
+                    peer: action.peer_word().map(|_| peer),
+                    moment,
+                    words,
+                    duration,
+                }
+            },
         )
     }
 
@@ -303,9 +401,11 @@ mod tests {
             faults in prop::collection::vec(faults(), 0..4),
             splits_reads: bool,
             yields_at_locks: bool,
+            stops_at_awaits: bool,
+            loses_all_writes: bool,
             seed: Option<u64>,
         ) {
-            let schedule = Schedule { faults, splits_reads, yields_at_locks, seed };
+            let schedule = Schedule { faults, splits_reads, yields_at_locks, stops_at_awaits, loses_all_writes, seed };
             let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
             for text in [schedule.to_string(), schedule.one_line(), pasted] {
                 prop_assert_eq!(text.parse(), Ok(schedule.clone()));
@@ -323,6 +423,9 @@ mod tests {
             "kill a after its 1st sync, for 5",
             "kill a on",
             "seed x",
+            "partition a after its 1st sync",
+            "kill a after its 1st sync containing COMMIT",
+            "kill a after its 1st read from b containing",
         ] {
             assert_eq!(item.parse::<Schedule>(), Err(InvalidSchedule { item: item.to_owned() }));
         }

@@ -4,8 +4,10 @@
 
 use std::time::Duration;
 
-use super::plan::{SHORT, whole_millis};
-use super::schedule::{Fault, Moment, Schedule};
+use super::plan::whole_millis;
+use super::schedule::{Call, Fault, Moment, Schedule};
+use super::stages::Task;
+use super::trace::Detail;
 use super::trial::{Executor, Trial};
 
 pub(super) struct Failing {
@@ -13,52 +15,79 @@ pub(super) struct Failing {
     pub trial: Trial,
 }
 
+/// `is_wanted` says whether a run fails in the way that is being shrunk.
 pub(super) fn shrink(
     executor: &Executor<'_>,
-    baseline: &Schedule,
-    schedule: Schedule,
-    trial: Trial,
+    task: &Task,
+    mut best: Failing,
+    is_wanted: &(dyn Fn(&Trial) -> bool + Sync),
 ) -> Failing {
-    let mut best = Failing { schedule, trial };
-    let mut passed = vec![baseline.clone()];
+    let mut passed = vec![task.baseline.clone()];
     loop {
-        let mut candidates = simplifications(&best, baseline);
+        let mut candidates = simplifications(&best, task);
         candidates.dedup();
-        candidates.retain(|it| *it != best.schedule && !passed.contains(it));
-        let mut trials = executor.run_until_failure(&candidates);
-        let Some(trial) = trials.pop().filter(|it| it.failure.is_some()) else { return best };
+        candidates.retain(|candidate| *candidate != best.schedule && !passed.contains(candidate));
+        let mut trials = executor.run_until(&candidates, Detail::RESULT, is_wanted, &|| true);
+        let Some(trial) = trials.pop().filter(is_wanted) else { return best };
         passed.extend(candidates.drain(..trials.len()));
         best = Failing { schedule: candidates.swap_remove(0), trial };
     }
 }
 
-fn simplifications(Failing { schedule, trial }: &Failing, baseline: &Schedule) -> Vec<Schedule> {
-    let starts = &trial.trace.starts;
+fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Schedule> {
+    let start = |index: usize| Some(trial.trace.starts.get(index)?.as_ref()?.at);
     let count = schedule.faults.len();
     let mut subsets = vec![Vec::new()];
     subsets.extend((0..count).map(|only| vec![only]));
-    subsets.extend((0..count).map(|removed| (0..count).filter(|it| *it != removed).collect()));
+    subsets
+        .extend((0..count).map(|removed| (0..count).filter(|index| *index != removed).collect()));
     subsets.retain(|subset: &Vec<usize>| subset.len() < count);
     let mut all = Vec::new();
     for subset in subsets {
         let faults = subset.iter().map(|index| schedule.faults[*index].clone()).collect();
         all.push(Schedule { faults, ..schedule.clone() });
         // A call can exist only because of a removed fault, so also try the same time.
-        let faults = subset
-            .iter()
-            .map(|it| timed(&schedule.faults[*it], starts.get(*it).copied().flatten()))
-            .collect();
+        let faults =
+            subset.iter().map(|index| timed(&schedule.faults[*index], start(*index))).collect();
         all.push(Schedule { faults, ..schedule.clone() });
     }
     all.push(Schedule { splits_reads: false, ..schedule.clone() });
     all.push(Schedule { yields_at_locks: false, ..schedule.clone() });
-    all.push(Schedule { seed: baseline.seed, ..schedule.clone() });
+    all.push(Schedule { loses_all_writes: false, ..schedule.clone() });
+    all.push(Schedule { seed: task.baseline.seed, ..schedule.clone() });
     for index in 0..count {
         let mut shorter = schedule.clone();
-        shorter.faults[index].duration = SHORT.min(schedule.faults[index].duration);
+        shorter.faults[index].duration = task.durations.short.min(schedule.faults[index].duration);
         all.push(shorter);
     }
     all
+}
+
+impl Failing {
+    /// Returns the schedule as a user should pin it: tied to the words of its messages.
+    pub fn to_pin(&self, executor: &Executor<'_>, task: &Task) -> Schedule {
+        let anchor =
+            |trial: &Trial, index: usize| trial.trace.starts.get(index)?.as_ref()?.anchor.clone();
+        let mut pin = self.schedule.clone();
+        if (0..pin.faults.len()).any(|index| anchor(&self.trial, index).is_some()) {
+            let seed = Some(pin.seed.unwrap_or(task.seed).wrapping_add(1));
+            let other = executor.run_one(&Schedule { seed, ..pin.clone() }, Detail::RESULT);
+            for (index, fault) in pin.faults.iter_mut().enumerate() {
+                if let Some(own) = anchor(&self.trial, index) {
+                    own.apply(fault, anchor(&other, index).as_ref());
+                }
+            }
+        }
+        // The option only matters for a kill at a call that is followed by a file change.
+        let is_ambiguous = |fault: &Fault| {
+            let is_at_call =
+                matches!(&fault.moment, Moment::Call(_, call) if *call != Call::AfterFileChange);
+            fault.action.stops_programs() && is_at_call && fault.words.is_empty()
+        };
+        pin.stops_at_awaits &= pin.faults.iter().any(is_ambiguous)
+            && (self.trial.trace.has_late_change || self.trial.has_crashed);
+        pin
+    }
 }
 
 fn timed(fault: &Fault, start: Option<Duration>) -> Fault {

@@ -1,23 +1,28 @@
-//! The search: a baseline, variations without faults, single faults, pairs, and random schedules.
+//! The search: a baseline, variations without faults, one to three planned faults, and random schedules.
 //!
 //! Each stage is planned completely before it runs, so the result does not depend on the number of cores.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::injector::Trace;
-use super::plan::{self, Plan, Single};
+use super::plan::{self, Durations, Passed, Plan, Planner};
 use super::schedule::Schedule;
-use super::shrink::shrink;
+use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
+use super::trace::{Detail, Trace};
 use super::trial::{Executor, Trial};
 use crate::seeds::not_deterministic;
 
 /// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.
 const VARIATIONS_SHARE: usize = 2;
 const SINGLES_SHARE: usize = 50;
-const PAIRS_SHARE: usize = 60;
+const PAIRS_SHARE: usize = 55;
+const TRIPLES_SHARE: usize = 20;
+const FURTHER_SINGLES_SHARE: usize = 70;
 /// The share of variations if no fault is possible.
 const ONLY_VARIATIONS_SHARE: usize = 20;
 /// Fewer runs than this all go to faults.
@@ -32,147 +37,235 @@ pub(super) struct Task {
     pub baseline: Schedule,
     pub seed: u64,
     pub budget: usize,
+    pub durations: Durations,
+    pub keeps_going: bool,
+    pub real_time_limit: Option<Duration>,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+impl Task {
+    pub fn first_schedule(&self) -> &Schedule {
+        self.pinned.as_ref().unwrap_or(&self.baseline)
+    }
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Outcome {
-    pub result: Result<Search, Finding>,
+    pub summary: Search,
+    pub findings: Vec<Finding>,
     pub warnings: Vec<String>,
-    /// What the reported or pinned run has printed.
+    /// What the reported or pinned runs have printed.
     pub output: String,
+    /// Identifies the first run, unless it has crashed.
+    pub fingerprint: Option<String>,
 }
 
 struct Searcher<'a> {
     executor: &'a Executor<'a>,
     task: &'a Task,
-    summary: Search,
+    outcome: Outcome,
+    deadline: Option<Instant>,
+    /// Those of the failures so far.
+    symptoms: BTreeSet<String>,
     has_injected: bool,
-    warnings: Vec<String>,
-    output: String,
+}
+
+#[expect(clippy::disallowed_methods, reason = "the user has asked for a limit in real time")]
+fn real_time() -> Instant {
+    Instant::now()
 }
 
 pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
     let mut searcher = Searcher {
         executor,
         task,
-        summary: Search::default(),
+        outcome: Outcome::default(),
+        deadline: task.real_time_limit.and_then(|limit| real_time().checked_add(limit)),
+        symptoms: BTreeSet::new(),
         has_injected: false,
-        warnings: Vec::new(),
-        output: String::new(),
     };
-    let end = match &task.pinned {
-        Some(schedule) => searcher.replay(schedule),
-        None => searcher.explore(),
-    };
-    let Searcher { summary, warnings, output, .. } = searcher;
-    Outcome { result: end.break_value().map_or(Ok(summary), Err), warnings, output }
+    _ = if task.pinned.is_some() { searcher.replay() } else { searcher.explore() };
+    searcher.outcome
 }
 
 impl Searcher<'_> {
-    fn replay(&mut self, schedule: &Schedule) -> ControlFlow<Finding> {
-        let mut trial = self.executor.run_one(schedule);
+    fn run_first(&mut self, detail: Detail) -> Trial {
+        let trial = self.executor.run_one(self.task.first_schedule(), detail);
+        self.outcome.fingerprint = trial.fingerprint();
         self.count(&trial);
-        self.output.clone_from(&trial.output);
+        trial
+    }
+
+    fn replay(&mut self) -> ControlFlow<()> {
+        let schedule = self.task.first_schedule();
+        let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT });
+        self.outcome.output = std::mem::take(&mut trial.output);
         trial.failure = trial.failure.or(trial.trace.missing_fault(schedule));
         self.report(Kind::Pinned, schedule, trial)
     }
 
-    fn explore(&mut self) -> ControlFlow<Finding> {
+    fn explore(&mut self) -> ControlFlow<()> {
         let Task { baseline: base, seed, .. } = self.task;
-        let baseline = self.baseline()?;
+        let shown = &Schedule { stops_at_awaits: false, ..base.clone() };
+        let baseline = self.run_first(Detail { has_points: true, ..Detail::REPORT });
+        self.report(Kind::Baseline, shown, baseline.clone())?;
+        self.check_repeats(shown, &baseline, &self.executor.run_one(base, Detail::RESULT))?;
+        self.outcome.summary.baseline = baseline.trace.counts;
+        self.outcome.summary.ineffective = baseline.trace.allowances.clone();
+
         let has_points = !baseline.trace.points.is_empty();
         let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
-        self.summary.variations =
-            if self.task.budget < TINY_BUDGET { 0 } else { self.share(share) };
-        self.run(&plan::variations(base, *seed, self.summary.variations))?;
+        let count = if self.task.budget < TINY_BUDGET { 0 } else { self.share(share) };
+        self.outcome.summary.variations =
+            self.run(&plan::variations(base, *seed, count), Detail::RESULT)?.len();
         if has_points {
             self.inject(&baseline.trace)?;
         }
-        let failure = (!self.has_injected).then(|| NOTHING_INJECTED.to_owned());
-        self.report(Kind::Unusable, base, Trial { failure, ..baseline })
-    }
-
-    fn baseline(&mut self) -> ControlFlow<Finding, Trial> {
-        let base = &self.task.baseline;
-        let first = self.executor.run_one(base);
-        self.count(&first);
-        self.report(Kind::Baseline, base, first.clone())?;
-        self.check_repeats(base, &first)?;
-        self.summary.calls = first.trace.calls;
-        self.summary.points = first.trace.points.len();
-        Continue(first)
-    }
-
-    fn inject(&mut self, baseline: &Trace) -> ControlFlow<Finding> {
-        let plan = plan::singles(&self.task.baseline, baseline, self.share(SINGLES_SHARE));
-        let traces = self.run(&plan.schedules)?;
-        self.summary.singles = coverage(&plan);
-        let singles = plan
-            .schedules
-            .into_iter()
-            .zip(traces)
-            .map(|(schedule, trace)| Single { schedule, trace });
-        let plan = plan::pairs(baseline, &Vec::from_iter(singles), self.share(PAIRS_SHARE));
-        self.run(&plan.schedules)?;
-        self.summary.pairs = coverage(&plan);
-        self.summary.random = self.remaining();
-        let seeds =
-            (1..=self.summary.random as u64).map(|offset| self.task.seed.wrapping_add(offset));
-        self.run(&Vec::from_iter(seeds.map(|seed| plan::random(baseline, seed))))?;
+        if !self.has_injected && self.outcome.findings.is_empty() {
+            let cause = self.outcome.summary.describe_gaps();
+            let failure = Some(format!("{NOTHING_INJECTED}{cause}"));
+            self.report(Kind::Unusable, shown, Trial { failure, ..baseline })?;
+        }
         Continue(())
     }
 
-    fn run(&mut self, schedules: &[Schedule]) -> ControlFlow<Finding, Vec<Trace>> {
+    fn inject(&mut self, baseline: &Trace) -> ControlFlow<()> {
+        let mut planner = Planner::new(&self.task.baseline, baseline, self.task.durations);
+        let (singles, first) =
+            self.run_plan(planner.singles(self.share(SINGLES_SHARE)), Detail::POINTS)?;
+        let (pairs, coverage) =
+            self.run_plan(planner.pairs(&singles, self.share(PAIRS_SHARE)), Detail::POINTS)?;
+        self.outcome.summary.pairs = coverage;
+        let triples = planner.triples(&singles, &pairs, self.share(TRIPLES_SHARE));
+        self.outcome.summary.triples = self.run_plan(triples, Detail::RESULT)?.1;
+        let (_, further) = self
+            .run_plan(planner.further_singles(self.share(FURTHER_SINGLES_SHARE)), Detail::RESULT)?;
+        self.outcome.summary.singles =
+            Coverage { tried: first.tried + further.tried, candidates: baseline.counts.faults };
+
+        let seeds = (1..=self.remaining() as u64).map(|offset| self.task.seed.wrapping_add(offset));
+        let schedules = Vec::from_iter(seeds.map(|seed| planner.random(seed)));
+        self.outcome.summary.random = self.run(&schedules, Detail::RESULT)?.len();
+        Continue(())
+    }
+
+    fn run_plan(&mut self, plan: Plan, detail: Detail) -> ControlFlow<(), (Vec<Passed>, Coverage)> {
+        let traces = self.run(&plan.schedules, detail)?;
+        let coverage = Coverage { tried: traces.len(), candidates: plan.candidates };
+        let runs = plan.schedules.into_iter().zip(plan.origins).zip(traces);
+        let passed = runs.filter_map(|((schedule, origin), trace)| {
+            Some(Passed { schedule, origin, trace: trace? })
+        });
+        Continue((passed.collect(), coverage))
+    }
+
+    /// Returns the trace of each run, or `None` if it has not passed. The list is short if time is up.
+    fn run(
+        &mut self,
+        schedules: &[Schedule],
+        detail: Detail,
+    ) -> ControlFlow<(), Vec<Option<Trace>>> {
         let mut traces = Vec::new();
-        for (schedule, trial) in schedules.iter().zip(self.executor.run_until_failure(schedules)) {
-            self.count(&trial);
-            if trial.failure.is_some() {
-                let minimal = shrink(self.executor, &self.task.baseline, schedule.clone(), trial);
-                self.check_repeats(&minimal.schedule, &minimal.trial)?;
-                self.report(
-                    Kind::Found { run: self.summary.runs },
-                    &minimal.schedule,
-                    minimal.trial,
-                )?;
-                unreachable!("shrinking keeps a failure");
+        while traces.len() < schedules.len() && !self.outcome.summary.is_out_of_time {
+            let rest = &schedules[traces.len()..];
+            let started = AtomicUsize::new(self.outcome.summary.runs);
+            let may_start = || {
+                let run = started.fetch_add(1, Ordering::Relaxed) + 1;
+                (self.executor.show_status)(format!("run {run} of {}", self.task.budget));
+                self.deadline.is_none_or(|deadline| real_time() < deadline)
+            };
+            let trials = self.executor.run_until(
+                rest,
+                detail,
+                &|trial| self.is_new_failure(trial),
+                &may_start,
+            );
+            self.outcome.summary.is_out_of_time = trials.is_empty();
+            for (schedule, trial) in rest.iter().zip(trials) {
+                self.count(&trial);
+                if self.is_new_failure(&trial) {
+                    self.investigate(Failing { schedule: schedule.clone(), trial })?;
+                    traces.push(None);
+                } else {
+                    traces.push(trial.failure.is_none().then_some(trial.trace));
+                }
             }
-            traces.push(trial.trace);
         }
         Continue(traces)
     }
 
-    fn check_repeats(&mut self, schedule: &Schedule, first: &Trial) -> ControlFlow<Finding> {
-        let difference = first.difference(&self.executor.run_one(schedule));
-        let failure = difference.map(|it| not_deterministic(&it, self.executor.shares_memory()));
+    fn is_new_failure(&self, trial: &Trial) -> bool {
+        trial.symptom().is_some_and(|symptom| !self.symptoms.contains(&symptom))
+    }
+
+    /// Shrinks a failure, and reports it from one more run.
+    fn investigate(&mut self, failing: Failing) -> ControlFlow<()> {
+        let Searcher { executor, task, .. } = *self;
+        let run = self.outcome.summary.runs;
+        (executor.show_status)(format!("shrinking the failure of run {run}"));
+        let symptom = failing.trial.symptom();
+        // With `keep_going`, a failure must not shrink into one that is already known.
+        let is_wanted = |trial: &Trial| match task.keeps_going {
+            true => trial.symptom() == symptom,
+            false => trial.symptom().is_some(),
+        };
+        let minimal = shrink(executor, task, failing, &is_wanted);
+        let mut schedule = minimal.to_pin(executor, task);
+        let mut again = executor.run_one(&schedule, Detail::REPORT);
+        if !is_wanted(&again) && schedule != minimal.schedule {
+            schedule = minimal.schedule;
+            again = executor.run_one(&schedule, Detail::REPORT);
+        }
+        self.check_repeats(&schedule, &minimal.trial, &again)?;
+        self.symptoms.extend(symptom);
+        let end = self.report(Kind::Found { run }, &schedule, again);
+        if task.keeps_going { Continue(()) } else { end }
+    }
+
+    fn check_repeats(
+        &mut self,
+        schedule: &Schedule,
+        first: &Trial,
+        again: &Trial,
+    ) -> ControlFlow<()> {
+        let shares_memory = self.executor.shares_memory();
+        let failure =
+            first.difference(again).map(|difference| not_deterministic(&difference, shares_memory));
         self.report(Kind::Unusable, schedule, Trial { failure, ..first.clone() })
     }
 
     /// Ends the search if the trial has failed.
-    fn report(&mut self, kind: Kind, schedule: &Schedule, trial: Trial) -> ControlFlow<Finding> {
+    fn report(&mut self, kind: Kind, schedule: &Schedule, trial: Trial) -> ControlFlow<()> {
         let Some(message) = trial.failure else { return Continue(()) };
-        self.output = trial.output;
-        Break(Finding { kind, schedule: schedule.clone(), message, timeline: trial.timeline })
+        self.outcome.output += &trial.output;
+        self.outcome.findings.push(Finding {
+            kind,
+            schedule: schedule.clone(),
+            message,
+            timeline: trial.timeline,
+        });
+        Break(())
     }
 
     fn count(&mut self, trial: &Trial) {
-        self.summary.runs += 1;
-        self.has_injected |= trial.trace.has_effect;
+        let Outcome { summary, warnings, .. } = &mut self.outcome;
+        summary.runs += 1;
+        summary.inconclusive += usize::from(trial.is_inconclusive);
+        for start in trial.trace.starts.iter().flatten().filter(|start| start.has_effect) {
+            self.has_injected = true;
+            summary.ineffective.retain(|allowance| !start.allowances.contains(allowance));
+        }
         for warning in &trial.warnings {
-            if !self.warnings.contains(warning) {
-                self.warnings.push(warning.clone());
+            if !warnings.contains(warning) {
+                warnings.push(warning.clone());
             }
         }
     }
 
     fn remaining(&self) -> usize {
-        self.task.budget - self.summary.runs
+        self.task.budget - self.outcome.summary.runs
     }
 
     fn share(&self, percent: usize) -> usize {
         (self.remaining() * percent).div_ceil(100)
     }
-}
-
-fn coverage(plan: &Plan) -> Coverage {
-    Coverage { tried: plan.schedules.len(), candidates: plan.candidates }
 }

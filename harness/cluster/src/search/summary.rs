@@ -1,24 +1,31 @@
 //! The result of a search, and its text.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
+use super::trace::{Allowance, Counts};
 use super::{Replay, Schedule};
 use crate::Failure;
 
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[serde(default)]
 pub struct Search {
     /// The number of runs.
     pub runs: usize,
-    pub(super) calls: usize,
-    pub(super) points: usize,
+    pub(super) baseline: Counts,
     pub(super) variations: usize,
     pub(super) singles: Coverage,
     pub(super) pairs: Coverage,
+    pub(super) triples: Coverage,
     pub(super) random: usize,
+    /// The kinds of each `chaos` call that have not had an effect in any run.
+    pub(super) ineffective: BTreeSet<Allowance>,
+    pub(super) inconclusive: usize,
+    pub(super) is_out_of_time: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,23 +42,60 @@ impl Display for Coverage {
 
 impl Display for Search {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Search { runs, calls, points, variations, singles, pairs, random } = self;
-        if *points == 0 {
+        if self.baseline.faults == 0 {
             return f.write_str("the pinned schedule passed");
         }
-        writeln!(f, "no failure in {runs} runs")?;
-        writeln!(
-            f,
-            "  reads, writes and syncs in the baseline: {calls}; fault points without repeats: {points}"
-        )?;
-        writeln!(f, "  single faults: {singles}; pairs: {pairs}; random schedules: {random}")?;
-        write!(f, "  without faults, but with split reads and yields at locks: {variations}")?;
-        match singles.candidates + pairs.candidates - singles.tried - pairs.tried {
-            0 => Ok(()),
-            untried => {
-                write!(f, "\n  not tried: {untried}; raise `budget` or ANATOMY_SCHEDULES for more")
-            }
+        write!(f, "no failure in {} runs{}", self.runs, self.describe_coverage())
+    }
+}
+
+impl Search {
+    /// Returns indented lines, each after a line break.
+    pub(super) fn describe_coverage(&self) -> String {
+        let Search { baseline, variations, singles, pairs, triples, random, .. } = self;
+        let Counts { calls, points_without_repeats, .. } = baseline;
+        let mut text = format!(
+            "\n  reads, writes and syncs in the baseline: {calls}; fault points without repeats: {points_without_repeats}\
+             \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}\
+             \n  without faults, but with split reads and yields at locks: {variations}"
+        );
+        let untried: usize =
+            [singles, pairs, triples].iter().map(|stage| stage.candidates - stage.tried).sum();
+        if untried > 0 {
+            text +=
+                &format!("\n  not tried: {untried}; raise `budget` or ANATOMY_SCHEDULES for more");
         }
+        text + &self.describe_gaps()
+    }
+
+    /// Like [`Self::describe_coverage`], for what a larger budget may not change.
+    pub(super) fn describe_gaps(&self) -> String {
+        let mut lines = Vec::new();
+        if self.is_out_of_time {
+            lines.push("stopped early by `real_time_limit`".to_owned());
+        }
+        let mut kinds = BTreeMap::<_, Vec<_>>::new();
+        for Allowance { target, kind } in &self.ineffective {
+            kinds.entry(target).or_default().push(kind.as_str());
+        }
+        for (target, kinds) in kinds {
+            lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
+        }
+        if self.baseline.async_changes > 0 {
+            lines.push(format!(
+                "left out: crashes and pauses before file changes in async code ({} in the baseline), which stops \
+                 only at an `await`; use `tokio::fs` or `Program::function`",
+                self.baseline.async_changes
+            ));
+        }
+        if self.inconclusive > 0 {
+            lines.push(format!(
+                "left out: runs that got stuck after a fault had stopped a `spawn_blocking` job ({}), which \
+                 keeps its locks; use `Program::function`",
+                self.inconclusive
+            ));
+        }
+        lines.iter().map(|line| format!("\n  {line}")).collect()
     }
 }
 
@@ -104,6 +148,12 @@ impl Finding {
         sections.extend(Some(timeline).filter(|it| !it.is_empty()));
         sections.push(format!("{pin}replay with: {}", replay.command(&schedule)));
         let seed = schedule.seed.unwrap_or(default_seed);
-        Failure { seed, message, schedule: Box::new(schedule), details: sections.join("\n") }
+        Failure {
+            seed,
+            message,
+            schedule: Box::new(schedule),
+            details: sections.join("\n"),
+            others: Vec::new(),
+        }
     }
 }

@@ -9,14 +9,16 @@ use std::process::ExitStatus;
 use harness_sim::fork::RunProcess;
 use serde::{Deserialize, Serialize};
 
-use super::{Schedule, Trace};
+use super::{Detail, Schedule, Trace};
 use crate::execution::Execution;
 use crate::seeds::{jobs, run_until_failure};
+use crate::stuck::INCONCLUSIVE;
+use crate::timeline;
 
 /// A run's output is cut to this many bytes from its end.
 const OUTPUT_MAX: u64 = 16 << 20;
 
-pub(super) type Run<'a> = dyn Fn(&Schedule) -> Trial + Sync + 'a;
+pub(super) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
 
 /// The result of one run.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -29,10 +31,19 @@ pub(super) struct Trial {
     pub trace: Trace,
     /// What a forked run has printed.
     pub output: String,
+    /// Whether its process ended early, which loses the trace.
+    pub has_crashed: bool,
+    /// Whether it got stuck in a way that a real system would not. That is neither a pass nor a failure.
+    pub is_inconclusive: bool,
 }
 
 impl Trial {
     pub fn new<T>(Execution { result, digest, transcript, trace }: Execution<T>) -> Self {
+        if result.is_ok()
+            && let Some(line) = &transcript.artifacts
+        {
+            eprintln!("{line}");
+        }
         Trial {
             failure: result.err(),
             notes: transcript.snapshot.clone(),
@@ -40,18 +51,45 @@ impl Trial {
             timeline: transcript.timeline.clone(),
             warnings: transcript.warnings.clone(),
             trace,
-            output: String::new(),
+            ..Trial::default()
         }
     }
 
     /// The simulator and the Rust runtime print their reason last.
-    fn crashed(status: ExitStatus, output: &str) -> Self {
+    fn crashed(status: ExitStatus, output: &str, journal: &str) -> Self {
         let reason = output.lines().rfind(|line| !line.trim().is_empty());
         let reason = reason.map(|line| format!(", after printing: {line}")).unwrap_or_default();
         Trial {
             failure: Some(format!("the run's process ended early ({status}){reason}")),
+            timeline: timeline::of_crashed_run(journal),
+            has_crashed: true,
+            is_inconclusive: status.code() == Some(INCONCLUSIVE),
             ..Trial::default()
         }
+    }
+
+    /// Returns what tells its failure from others, or `None` if it has not failed.
+    pub fn symptom(&self) -> Option<String> {
+        let message = self.failure.as_ref().filter(|_| !self.is_inconclusive)?;
+        let without_numbers = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+        // A source location identifies an assertion, whatever values it shows.
+        Some(
+            match message
+                .lines()
+                .find_map(|line| line.rsplit_once(" (").filter(|(_, end)| end.contains(".rs:")))
+            {
+                Some((_, location)) => {
+                    without_numbers(message.lines().next().unwrap_or_default()) + location
+                }
+                None => without_numbers(message),
+            },
+        )
+    }
+
+    /// Identifies the case that a run has tested, unless it has crashed.
+    pub fn fingerprint(&self) -> Option<String> {
+        let Trial { failure, notes, digest, trace, .. } = self;
+        (!self.has_crashed).then(|| format!("{failure:?} {notes} {digest} {:?}", trace.allowances))
     }
 
     /// Says how a second run of the same schedule differs.
@@ -70,12 +108,17 @@ pub(super) struct Executor<'a> {
     pub run: &'a Run<'a>,
     /// Where forked runs leave their results. Without it, runs are threads.
     pub directory: Option<&'a Path>,
+    /// Takes a line about the progress of the search.
+    pub show_status: &'a (dyn Fn(String) + Sync),
 }
 
 struct Fork {
-    process: RunProcess,
+    process: Option<RunProcess>,
     result: PathBuf,
     output: PathBuf,
+    journal: PathBuf,
+    /// Names the process group, for the clean-up after the test is killed.
+    group: PathBuf,
 }
 
 impl Executor<'_> {
@@ -83,68 +126,99 @@ impl Executor<'_> {
         self.directory.is_none()
     }
 
-    pub fn run_one(&self, schedule: &Schedule) -> Trial {
-        self.run_until_failure(std::slice::from_ref(schedule)).remove(0)
+    pub fn run_one(&self, schedule: &Schedule, detail: Detail) -> Trial {
+        self.run_until(std::slice::from_ref(schedule), detail, &|_| true, &|| true).remove(0)
     }
 
-    /// Returns the results in order, up to and including the first failure.
-    pub fn run_until_failure(&self, schedules: &[Schedule]) -> Vec<Trial> {
+    /// Returns the results in order, up to and including the first that `is_last` accepts. It starts
+    /// no further run once `may_start` returns false.
+    pub fn run_until(
+        &self,
+        schedules: &[Schedule],
+        detail: Detail,
+        is_last: &(dyn Fn(&Trial) -> bool + Sync),
+        may_start: &(dyn Fn() -> bool + Sync),
+    ) -> Vec<Trial> {
+        let schedules = schedules.iter().take_while(|_| may_start());
         match self.directory {
-            Some(directory) => {
-                self.fork_until_failure(schedules, directory).expect("cannot execute a run")
-            }
-            None => run_until_failure(schedules.iter(), self.run, |it| it.failure.is_some()),
+            Some(directory) => self
+                .fork_until(schedules, detail, is_last, directory)
+                .expect("cannot execute a run"),
+            None => run_until_failure(schedules, |schedule| (self.run)(schedule, detail), is_last),
         }
     }
 
-    fn fork_until_failure(
+    fn fork_until<'a>(
         &self,
-        schedules: &[Schedule],
+        schedules: impl Iterator<Item = &'a Schedule>,
+        detail: Detail,
+        is_last: &dyn Fn(&Trial) -> bool,
         directory: &Path,
     ) -> io::Result<Vec<Trial>> {
         let jobs = jobs();
-        let mut waiting = schedules.iter().enumerate();
+        let mut waiting = schedules.enumerate();
         let mut running = VecDeque::new();
         let mut trials = Vec::<Trial>::new();
-        while trials.last().is_none_or(|trial| trial.failure.is_none()) {
+        while !trials.last().is_some_and(is_last) {
             for (index, schedule) in waiting.by_ref().take(jobs - running.len()) {
-                running
-                    .push_back(self.fork(schedule, &directory.join((index % jobs).to_string()))?);
+                running.push_back(self.fork(
+                    schedule,
+                    detail,
+                    &directory.join((index % jobs).to_string()),
+                )?);
             }
             let Some(fork) = running.pop_front() else { break };
-            trials.push(fork.finish(schedules.len() == 1)?);
+            trials.push(fork.finish(detail.has_report)?);
         }
         Ok(trials)
     }
 
-    fn fork(&self, schedule: &Schedule, stem: &Path) -> io::Result<Fork> {
-        let result = stem.with_extension("json");
-        let output = stem.with_extension("log");
-        fs::remove_file(&result)
-            .or_else(|it| if it.kind() == ErrorKind::NotFound { Ok(()) } else { Err(it) })?;
+    fn fork(&self, schedule: &Schedule, detail: Detail, stem: &Path) -> io::Result<Fork> {
+        let [result, output, journal] =
+            ["json", "log", "journal"].map(|extension| stem.with_extension(extension));
+        for stale in [&result, &journal] {
+            fs::remove_file(stale).or_else(|error| {
+                if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }
+            })?;
+        }
         let process = RunProcess::start(&File::create(&output)?, || {
-            let trial = serde_json::to_vec(&(self.run)(schedule)).expect("it has only plain data");
+            if detail.has_report {
+                timeline::keep_journal(&journal);
+            }
+            let trial =
+                serde_json::to_vec(&(self.run)(schedule, detail)).expect("it has only plain data");
             _ = io::stdout().flush();
             // The parent reports an incomplete file.
             _ = fs::write(&result, trial);
         })?;
-        Ok(Fork { process, result, output })
+        let group = stem.with_file_name(format!("{}.group", process.id()));
+        File::create(&group)?;
+        Ok(Fork { process: Some(process), result, output, journal, group })
     }
 }
 
 impl Fork {
-    fn finish(self, needs_output: bool) -> io::Result<Trial> {
-        let status = self.process.wait()?;
+    fn finish(mut self, needs_output: bool) -> io::Result<Trial> {
+        let status = self.process.take().expect("it is finished once").wait()?;
         let mut trial = match fs::read(&self.result) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                Trial::crashed(status, &tail(&self.output)?)
+                let journal =
+                    if self.journal.exists() { tail(&self.journal)? } else { String::new() };
+                Trial::crashed(status, &tail(&self.output)?, &journal)
             }
             bytes => serde_json::from_slice(&bytes?)?,
         };
-        if needs_output || trial.failure.is_some() {
+        if needs_output {
             trial.output = tail(&self.output)?;
         }
         Ok(trial)
+    }
+}
+
+impl Drop for Fork {
+    fn drop(&mut self) {
+        self.process = None;
+        _ = fs::remove_file(&self.group);
     }
 }
 

@@ -166,7 +166,12 @@ fn kill_between_two_synced_files_is_found() {
             sleep(secs(60)).await;
             Ok(())
         };
-        assert_eq!(sim().try_search(test).unwrap_err().schedule().fault_count(), 1);
+        if is_job {
+            assert_eq!(sim().try_search(test).unwrap_err().schedule().fault_count(), 1);
+        } else {
+            let message = sim().budget(20).try_search(test).unwrap_err().message;
+            assert!(message.contains("left out: crashes and pauses before"), "{message}");
+        }
         let at_sync = sim().schedule("kill db after its 1st sync, for 500ms").try_run(test);
         assert!(at_sync.unwrap_err().message.starts_with("db panicked"));
     }
@@ -242,9 +247,10 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     insta::assert_snapshot!(search, @r"
     no failure in 60 runs
       reads, writes and syncs in the baseline: 2; fault points without repeats: 3
-      single faults: 29 of 54; pairs: 17 of 640; random schedules: 11
+      single faults: 38 of 48; pairs: 16 of 564; triples: 0 of 0; random schedules: 3
       without faults, but with split reads and yields at locks: 2
-      not tried: 648; raise `budget` or ANATOMY_SCHEDULES for more
+      not tried: 558; raise `budget` or ANATOMY_SCHEDULES for more
+      never had an effect on a: SlowDisk
     ");
 }
 

@@ -121,13 +121,13 @@ fn call_that_cannot_be_simulated_is_explained() {
     fn in_job(sim: Sim, call: fn()) {
         sim.host("a", async move |_| Ok(spawn_blocking(call).await?));
     }
-    assert_fails("free thread", |sim| in_host(sim, || drop(std::thread::spawn(|| ()))));
-    assert_fails("as a real program", |sim| in_job(sim, || drop(std::thread::spawn(|| ()))));
+    assert_fails("a thread that it joins", |sim| in_host(sim, || drop(std::thread::spawn(|| ()))));
+    assert_fails("Program::function", |sim| in_job(sim, || drop(std::thread::spawn(|| ()))));
     assert_fails("second runtime", |sim| in_job(sim, || drop(tokio::runtime::Runtime::new())));
     assert_fails("no `block_in_place`", |sim| in_host(sim, || tokio::task::block_in_place(|| ())));
     assert_fails("Unix sockets", |sim| in_host(sim, || drop(tokio::net::UnixDatagram::unbound())));
     assert_fails("Unix sockets", |sim| in_host(sim, || drop(tokio::net::UnixStream::pair())));
-    assert_fails("no other programs", |sim| {
+    assert_fails("cannot start programs", |sim| {
         in_job(sim, || drop(std::process::Command::new("true").status()))
     });
     assert_fails("a blocking socket", |sim| {

@@ -4,8 +4,12 @@
 use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use super::{MONOTONIC, SOURCE, WALL, WALL_READS, fill};
-use crate::{current, posix};
+use super::{MONOTONIC, MONOTONIC_READS, SOURCE, WALL, WALL_READS, fill};
+use crate::refused_call::{self, Call};
+use crate::{chance, current, posix};
+
+/// Code that reads the monotonic clock this often in one instant is waiting for it.
+const READS_MAX: u64 = 20_000_000;
 
 /// Returns the address of the C library's function with this name, and stores it in `cache`.
 ///
@@ -59,6 +63,7 @@ unsafe extern "C" fn getrandom(buf: *mut c_void, len: usize, flags: c_uint) -> i
     if unsafe { fill(buf.cast(), len) } {
         return len as isize;
     }
+    chance::note();
     real!(c"getrandom", fn(*mut c_void, usize, c_uint) -> isize, buf, len, flags)
 }
 
@@ -86,6 +91,8 @@ unsafe extern "C" fn syscall(
             SOURCE.set(before);
         }
         return b as c_long;
+    } else if number == libc::SYS_getrandom {
+        chance::note();
     }
     real!(
         c"syscall",
@@ -105,6 +112,8 @@ unsafe extern "C" fn syscall(
 unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec) -> c_int {
     match MONOTONIC.get() {
         Some(time) if id == libc::CLOCK_MONOTONIC => {
+            let reads = MONOTONIC_READS.replace(MONOTONIC_READS.get() + 1);
+            let time = if reads < READS_MAX { time } else { end_clock_loop(time, reads) };
             // SAFETY: the caller of clock_gettime(2) passes a valid pointer.
             unsafe { out.write(time) };
             0
@@ -112,6 +121,43 @@ unsafe extern "C" fn clock_gettime(id: libc::clockid_t, out: *mut libc::timespec
         // SAFETY: the caller's arguments, unchanged.
         _ => unsafe { read_other_clock(id, out) },
     }
+}
+
+/// Refuses a loop that waits for the clock, and lets a second pass at each read so that the loop ends.
+#[cold]
+fn end_clock_loop(mut time: libc::timespec, reads: u64) -> libc::timespec {
+    if reads == READS_MAX {
+        refused_call::deny(Call::ClockLoop);
+    }
+    time.tv_sec += (reads - READS_MAX) as i64;
+    time
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn time(out: *mut libc::time_t) -> libc::time_t {
+    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `now` is valid, and the caller of time(2) passes a valid pointer or null.
+    unsafe {
+        read_other_clock(libc::CLOCK_REALTIME, &raw mut now);
+        if !out.is_null() {
+            out.write(now.tv_sec);
+        }
+    }
+    now.tv_sec
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn gettimeofday(out: *mut libc::timeval, zone: *mut c_void) -> c_int {
+    let result = real!(c"gettimeofday", fn(*mut libc::timeval, *mut c_void) -> c_int, out, zone);
+    if !out.is_null() {
+        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: `now` is valid, and the caller of gettimeofday(2) passes a valid pointer.
+        unsafe {
+            read_other_clock(libc::CLOCK_REALTIME, &raw mut now);
+            out.write(libc::timeval { tv_sec: now.tv_sec, tv_usec: now.tv_nsec / 1000 });
+        }
+    }
+    result
 }
 
 #[cold]
@@ -138,5 +184,6 @@ unsafe fn read_other_clock(id: libc::clockid_t, out: *mut libc::timespec) -> c_i
         unsafe { out.write(time) };
         return 0;
     }
+    chance::note();
     real!(c"clock_gettime", fn(libc::clockid_t, *mut libc::timespec) -> c_int, id, out)
 }

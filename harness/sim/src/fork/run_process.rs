@@ -34,7 +34,17 @@ impl RunProcess {
             libc::dup2(output.as_raw_fd(), libc::STDOUT_FILENO);
             libc::dup2(output.as_raw_fd(), libc::STDERR_FILENO);
         }
-        exit(catch_unwind(AssertUnwindSafe(run)).is_err().into())
+        let status = catch_unwind(AssertUnwindSafe(run)).is_err().into();
+        // LLVM's coverage runtime sets this variable, and writes its counters in an `atexit` handler.
+        if std::env::var_os("__LLVM_PROFILE_RT_INIT_ONCE").is_some() {
+            std::process::exit(status);
+        }
+        exit(status)
+    }
+
+    /// Returns the ID of the copy and of its process group.
+    pub fn id(&self) -> i32 {
+        self.id
     }
 
     /// Waits until the copy has ended.

@@ -8,14 +8,20 @@ use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::ffi::{FileId, unlock};
 use super::{Result, Role, is_inside, on_run_thread, role};
 use crate::process_state::ProcessId;
-use crate::{current, foreign_task, io_events, net};
+use crate::state::with_state;
+use crate::world::with_run;
+use crate::{World, current, foreign_task, io_events, net};
 
 /// How the `tempfile` crate names its files and directories.
 const TEMPORARY_PREFIX: &[u8] = b".tmp";
+
+/// The age at which Linux writes changes back without a sync.
+const WRITEBACK: Duration = Duration::from_secs(30);
 
 struct OpenFile {
     process: ProcessId,
@@ -23,9 +29,16 @@ struct OpenFile {
     is_released: bool,
 }
 
+struct Change {
+    process: ProcessId,
+    at: Duration,
+}
+
 thread_local! {
     /// The file that was last opened under each descriptor. It may have been closed since.
     static OPENED: RefCell<BTreeMap<RawFd, OpenFile>> = const { RefCell::new(BTreeMap::new()) };
+    /// The last unsynced change of each machine's files, and of its names (`None`).
+    static UNSYNCED: RefCell<BTreeMap<(usize, Option<FileId>), Change>> = const { RefCell::new(BTreeMap::new()) };
     static LEFT_BEHIND: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -77,8 +90,34 @@ pub(super) fn announce_change(fd: Option<RawFd>) {
             && fd.is_none_or(is_file)
         {
             io_events::report(process, io_events::Operation::FileChange);
+            if let Some((machine, at)) = machine_and_time(process).filter(|_| !current::is_dead()) {
+                let key = (machine, fd.and_then(FileId::of));
+                UNSYNCED.with_borrow_mut(|changes| changes.insert(key, Change { process, at }));
+            }
         }
     });
+}
+
+fn machine_and_time(process: ProcessId) -> Option<(usize, Duration)> {
+    with_state(|state| (state.processes[process].machine, state.now()))
+}
+
+impl World {
+    /// Returns the processes whose changes to real files a power loss of a machine could undo, and forgets those.
+    #[doc(hidden)]
+    pub fn take_unsynced_writers(&self, machine: &str) -> Vec<usize> {
+        let machine = with_run(|state| state.machine(machine));
+        let changes = UNSYNCED.with_borrow_mut(|changes| {
+            let (own, others) =
+                std::mem::take(changes).into_iter().partition(|((owner, _), _)| *owner == machine);
+            *changes = others;
+            own.into_values()
+        });
+        changes
+            .filter(|change| change.at + WRITEBACK > self.now())
+            .map(|change| change.process)
+            .collect()
+    }
 }
 
 /// Returns the result of a change that must not happen, because its process is dead.
@@ -86,7 +125,8 @@ pub(super) fn discard_change() -> Option<Result<()>> {
     if !is_inside() || !on_run_thread(current::is_dead) {
         return None;
     }
-    // Code that was killed in the middle of a poll must not go on to acknowledge the change.
+    // Code that was killed in the middle of a poll must not go on to acknowledge the change. A search never does
+    // that, but the schedules of 0.5.0 do.
     // Destructors get no error, because a second panic would abort the test process.
     let is_interrupted = on_run_thread(foreign_task::is_postponed) && !std::thread::panicking();
     Some(if is_interrupted { Err(libc::EIO) } else { Ok(()) })
@@ -103,10 +143,18 @@ pub(super) fn discard_removal(path: &Path) -> Option<Result<()>> {
 }
 
 /// Replaces a process's `fsync`. No fault damages real files, so waiting for the disk gains nothing.
-pub(super) fn sync() -> Option<Result<()>> {
+pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
     let process = is_inside().then(|| on_run_thread(current::process))??;
     discard_change().or_else(|| {
-        on_run_thread(|| io_events::report_sync(process));
+        on_run_thread(|| {
+            if let Some((machine, _)) = machine_and_time(process) {
+                UNSYNCED.with_borrow_mut(|changes| {
+                    changes.remove(&(machine, FileId::of(fd)));
+                    changes.remove(&(machine, None));
+                });
+            }
+            io_events::report(process, io_events::Operation::Sync);
+        });
         Some(Ok(()))
     })
 }

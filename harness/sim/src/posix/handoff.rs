@@ -4,19 +4,27 @@
 //! stays blocked until that closure is ready. If the job's process or the run ends first, it stays
 //! blocked forever, because a thread cannot be killed safely.
 
-use std::cell::RefCell;
-use std::sync::{Arc, Condvar};
+use std::cell::{Cell, RefCell};
+use std::sync::{Arc, Condvar, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
 
 use harness_env::Lock;
 
 use super::{ROLE, Role, role};
 use crate::entropy::{self, Snapshot};
+use crate::fork::current_thread;
+use crate::watchdog;
 
 type Call<'a> = dyn FnMut(&mut Context<'_>) -> Poll<()> + 'a;
 
 thread_local! {
     static OWN: RefCell<Option<Arc<Handoff>>> = const { RefCell::new(None) };
+    static IS_SERVING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns whether the run's thread is executing a call for a job.
+pub(crate) fn is_serving_job() -> bool {
+    IS_SERVING.get()
 }
 
 #[derive(Clone, Copy, Default)]
@@ -43,6 +51,7 @@ struct Shared {
 pub(super) struct Handoff {
     shared: Lock<Shared>,
     changed: Condvar,
+    thread: OnceLock<libc::pthread_t>,
 }
 
 impl Handoff {
@@ -53,13 +62,18 @@ impl Handoff {
             match phase {
                 Phase::Finished => return Poll::Ready(()),
                 Phase::Calling(call) => {
+                    IS_SERVING.set(true);
                     // SAFETY: the job is blocked in `wait`, which owns the closure.
-                    ready!(unsafe { (*call)(context) });
+                    let polled = unsafe { (*call)(context) };
+                    IS_SERVING.set(false);
+                    ready!(polled);
                     self.shared.lock().phase = Phase::Ready;
                 }
                 Phase::Ready if may_run(context.waker()) => {
+                    watchdog::set_thread(*self.thread.wait());
                     self.pass(Phase::Running);
                     self.wait_until_job_runs(false);
+                    watchdog::set_thread(current_thread());
                 }
                 Phase::Ready => return Poll::Pending,
                 Phase::Running => unreachable!("the run's thread waits while a job runs"),
@@ -69,6 +83,7 @@ impl Handoff {
 
     /// On the job's thread: waits for the first turn.
     pub fn enter(self: Arc<Self>) {
+        self.thread.get_or_init(current_thread);
         self.wait_until_job_runs(true);
         OWN.set(Some(self));
         ROLE.set(Role::Job);

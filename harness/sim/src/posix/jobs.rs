@@ -2,10 +2,10 @@
 //!
 //! Each job gets a new thread, and starts right after the poll that spawned it. A job that sleeps or
 //! waits for a socket becomes a task of its process, so it pauses and dies with that process. Locks
-//! and channels wait in real time, during which nothing else in the run makes progress.
+//! and channels without a timeout wait in real time, during which nothing else in the run makes progress.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tracing::dispatcher::{self, DefaultGuard};
 use super::handoff::{self, Handoff, on_run_thread};
 use crate::process_state::{ProcessId, is_running, may_run};
 use crate::process_task::Turn;
-use crate::{entropy, host, library_seeds};
+use crate::{entropy, host, library_seeds, watchdog};
 
 /// tokio would queue further jobs, and another process's thread would run them.
 const THREADS_MAX: usize = 1 << 20;
@@ -32,6 +32,7 @@ struct Job {
 
 thread_local! {
     static NEW: RefCell<VecDeque<Job>> = const { RefCell::new(VecDeque::new()) };
+    static UNFINISHED: RefCell<BTreeMap<ProcessId, isize>> = const { RefCell::new(BTreeMap::new()) };
     /// Whether the next thread that this one creates belongs to tokio's pool.
     static IS_SPAWNING: Cell<bool> = const { Cell::new(false) };
     static SUBSCRIBER: Cell<Option<DefaultGuard>> = const { Cell::new(None) };
@@ -86,11 +87,31 @@ pub(super) fn start_new() {
         // A job of a stopped process, such as one from a destructor, also has to leave the queue.
         let was_stopped = !is_running(process);
         let context = &mut Context::from_waker(Waker::noop());
+        count_job(process, 1);
         if handoff.poll(context, |_| was_stopped || is_running(process)).is_pending() {
             let rest = poll_fn(move |context| handoff.poll(context, |it| may_run(process, it)));
-            host::spawn_in(process, Box::pin(rest));
+            host::spawn_in(
+                process,
+                Box::pin(async move {
+                    rest.await;
+                    count_job(process, -1);
+                }),
+            );
+        } else {
+            count_job(process, -1);
         }
         turn.end();
+    }
+}
+
+fn count_job(process: ProcessId, change: isize) {
+    UNFINISHED.with_borrow_mut(|counts| *counts.entry(process).or_default() += change);
+}
+
+/// Must be called when a process is killed or paused.
+pub(crate) fn note_stop(process: ProcessId) {
+    if UNFINISHED.with_borrow(|counts| counts.get(&process).is_some_and(|count| *count > 0)) {
+        watchdog::note_stopped_job();
     }
 }
 

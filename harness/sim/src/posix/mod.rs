@@ -5,11 +5,13 @@
 //! | `ffi` | the overridden C functions, which only convert arguments; most `unsafe` code is here |
 //! | `sockets` | the run's socket table and its `epoll`, on top of the simulated network |
 //! | `jobs`, `handoff` | the threads of `spawn_blocking`, which take turns with the run's thread |
-//! | `files` | what a kill does to real files |
+//! | `files` | what a kill does to real files, and which of them are not synced |
+//! | `environment` | lists a host's variables for `std::env::vars` |
 //! | `sharing` | detects a host that uses another host's connection |
 //!
 //! Each thread has a `Role`. All overrides call the C library on threads outside such a run.
 
+pub(crate) mod environment;
 pub(crate) mod ffi;
 mod files;
 mod handoff;
@@ -24,7 +26,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 pub(crate) use files::release_locks;
-pub(crate) use handoff::on_run_thread;
+pub(crate) use handoff::{is_serving_job, on_run_thread};
+pub(crate) use jobs::note_stop;
 pub(crate) use sockets::route;
 use tokio::runtime::{Builder, Runtime};
 
@@ -78,6 +81,10 @@ pub trait System {
     fn refuse(&self, message: String);
     /// Reports a difference from a real system.
     fn warn(&self, message: String);
+    /// Reports a possible cause of a failure.
+    fn hint(&self, message: String);
+    /// Reports that the running process waits for `SIGTERM`, which it cannot receive.
+    fn on_signal_handler(&self);
     /// Reports that the process `user` has sent data through a socket of the process `owner`.
     fn on_shared_socket(&self, user: usize, owner: usize);
 }

@@ -60,6 +60,7 @@ pub(crate) struct AcceptQueue {
     pub host: IpAddr,
     pub address: SocketAddr,
     pub listener: OnHost<TcpListener>,
+    pub backlog: usize,
     /// The front of the queue. The rest is in the kernel, where the simulator cannot reach a connection.
     pub taken: VecDeque<(Ends, Arc<Slot>)>,
 }

@@ -132,7 +132,7 @@ fn register_listener(
 ) -> io::Result<SimListener> {
     let address = listener.get().local_addr()?;
     let host = host_of(machine, address);
-    let queue = AcceptQueue { host, address, listener, taken: VecDeque::new() };
+    let queue = AcceptQueue { host, address, listener, backlog: BACKLOG, taken: VecDeque::new() };
     let slot = Slot::new(Socket::Listening(queue));
     with_state(|state| state.sockets.listeners.insert((host, address), Arc::downgrade(&slot)));
     own(process, address);
@@ -175,7 +175,7 @@ pub(crate) async fn connect(process: ProcessId, target: SocketAddr) -> io::Resul
     let is_local = is_local == Some(true);
     let start = Instant::now();
     let connected = timeout_at(start + SYN_GIVE_UP, async {
-        let is_full = |queue: &mut AcceptQueue| queue.len() > BACKLOG;
+        let is_full = |queue: &mut AcceptQueue| queue.len() > queue.backlog;
         while AcceptQueue::at(host_of(machine, target), target, is_full) == Some(true) {
             sleep_until(retransmission_after(start, Instant::now(), true)).await;
         }
@@ -242,6 +242,10 @@ impl SimListener {
         ready!(poll_paused(cx));
         let (ends, slot) = ready!(or_dead(self.handle.slot.with_queue(|it| it.poll_accept(cx))))?;
         Poll::Ready(Ok(SimStream::new(Handle::new(self.handle.process, slot)?, ends, false)))
+    }
+
+    pub fn limit_backlog(&self, backlog: usize) {
+        self.handle.slot.with_queue(|queue| queue.backlog = backlog.min(BACKLOG));
     }
 
     /// See [`AcceptQueue::has_pending`].

@@ -83,7 +83,10 @@ impl SimStream {
 
     #[inline(always)]
     fn record(&self, operation: Operation, bytes: &[u8]) {
-        io_events::record(self.handle.process, operation, self.ends.peer, self.is_client, bytes);
+        let Ends { local, peer, .. } = self.ends;
+        let channel =
+            io_events::Channel { local, peer, is_client: self.is_client, is_datagram: false };
+        io_events::record(self.handle.process, operation, channel, bytes);
     }
 
     /// Reads without an intermediate copy.

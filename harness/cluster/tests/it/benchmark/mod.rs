@@ -1,10 +1,13 @@
-//! Compares `search` and `sweep` on ten programs with typical bugs, and checks their fixed versions.
+//! Compares `search` and `sweep` on programs with typical bugs, and checks their fixed versions.
 //!
 //! ```text
 //! cargo test -p anatomy-cluster --test it benchmark -- --ignored --nocapture
 //! ```
 
+mod network_faults;
 mod one_fault;
+mod process_faults;
+mod rare_calls;
 mod two_faults;
 
 use std::cell::RefCell;
@@ -15,13 +18,12 @@ use anatomy_cluster::{Builder, Chaos, Etcd, Result, Sim, Target, sim};
 use tokio::time::sleep;
 
 use crate::lines::serve;
-use crate::secs;
+use crate::{millis, secs};
 
 /// The same as the default budget of a search.
 const SEEDS: u64 = 500;
-/// Every program gets all of these, so that the kinds are no hint.
-const KINDS: &[Chaos] =
-    &[Chaos::Kill, Chaos::Pause, Chaos::PowerLoss, Chaos::Partition, Chaos::LostReply];
+/// Every program gets all kinds, so that they are no hint.
+const KINDS: &[Chaos] = Chaos::ANY;
 
 /// What `search_finds_the_bug` has printed in each release. Never edit these files.
 const STORED: [&str; 1] = [include_str!("../../stored/0be81dd9/benchmark.txt")];
@@ -78,13 +80,19 @@ macro_rules! programs {
                 $builder.search(async |sim| $file::$program(sim, Version::Fixed).await);
                 print_sweep(stringify!($program), &$builder, $file::$program);
             }
+        }
+    )*
 
-            #[test]
-            fn schedules_of_earlier_releases_show_the_bug() {
-                replay_stored(stringify!($program), &$builder, $file::$program);
+        #[test]
+        fn schedules_of_earlier_releases_show_their_bugs() {
+            for line in STORED.iter().flat_map(|file| file.lines()) {
+                match line.split_once(": ").expect("a name and a schedule") {
+                    $((stringify!($program), schedule) => replay(schedule, &$builder, $file::$program),)*
+                    (name, _) => panic!("there is no program {name}"),
+                }
             }
         }
-    )*};
+    };
 }
 
 programs! {
@@ -98,6 +106,19 @@ programs! {
     two_faults::recovery_clears_its_journal_first: sim(), 2;
     two_faults::outer_retry_changes_the_key: sim(), 2;
     two_faults::failover_to_a_lagging_backup: sim(), 2;
+    rare_calls::segment_listed_after_its_first_record: sim(), 1;
+    rare_calls::compaction_forgets_the_latest_key: sim(), 1;
+    network_faults::failover_without_a_witness: sim(), 1;
+    network_faults::heartbeats_hide_an_unreachable_worker: sim(), 1;
+    network_faults::reconnect_loses_the_session_state: sim(), 1;
+    network_faults::failed_lookup_treated_as_permanent: sim(), 1;
+    network_faults::duplicate_datagram_billed_twice: sim(), 1;
+    network_faults::late_datagram_replaces_a_newer_one: sim(), 1;
+    process_faults::shutdown_commits_unfinished_work: sim(), 1;
+    process_faults::write_error_ignored: sim(), 1;
+    process_faults::job_dropped_after_three_attempts: sim(), 3;
+    process_faults::retries_end_during_a_long_outage: sim().fault_durations(millis(500)..=secs(300)).time_limit(secs(3600)), 1;
+    process_faults::pause_between_lease_check_and_write: sim(), 1;
 }
 
 trait Program: AsyncFn(Sim, Version) -> Result + Sync {}
@@ -121,16 +142,10 @@ fn print_sweep(name: &str, builder: &Builder, program: impl Program) {
     }
 }
 
-fn replay_stored(name: &str, builder: &Builder, program: impl Program) {
-    let prefix = format!("{name}: ");
-    let lines = STORED.iter().flat_map(|file| file.lines());
-    let schedules = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(&prefix)));
-    assert!(!schedules.is_empty(), "no release has a schedule for {name}");
-    for schedule in schedules {
-        let pinned = builder.clone().schedule(schedule);
-        let failure = pinned.try_run(async |sim| program(sim, Version::Faulty).await).unwrap_err();
-        assert!(failure.message.contains("panicked"), "{schedule}: {failure}");
-    }
+fn replay(schedule: &str, builder: &Builder, program: impl Program) {
+    let pinned = builder.clone().schedule(schedule);
+    let failure = pinned.try_run(async |sim| program(sim, Version::Faulty).await).unwrap_err();
+    assert!(!failure.message.contains("pinned fault"), "{schedule}: {failure}");
 }
 
 #[test]
@@ -151,7 +166,7 @@ fn runs_per_cpu_minute() {
     };
     let seconds: f64 = [usage.ru_utime, usage.ru_stime]
         .iter()
-        .map(|it| it.tv_sec as f64 + it.tv_usec as f64 / 1e6)
+        .map(|time| time.tv_sec as f64 + time.tv_usec as f64 / 1e6)
         .sum();
     println!(
         "{:.0} runs per CPU minute, if this test ran alone",

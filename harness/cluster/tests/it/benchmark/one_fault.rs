@@ -75,7 +75,10 @@ pub async fn acknowledgement_before_sync(sim: Sim, version: Version) -> Result {
         assert!(log.len().await? >= expected, "an acknowledged write is lost");
         serve(async move |_| {
             let size = log.len().await.unwrap();
-            log.write_at(size, b"x").await.unwrap();
+            // The disk may be full.
+            while log.write_at(size, b"x").await.is_err() {
+                sleep(secs(1)).await;
+            }
             let log = log.clone();
             let group_commit = tokio::spawn(async move {
                 sleep(millis(10)).await;

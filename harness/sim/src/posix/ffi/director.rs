@@ -164,7 +164,7 @@ pub(super) fn adopt(fd: RawFd) -> Option<()> {
             table[id].set_option(level, name, &value)?;
         }
         local.map_or(Ok(()), |local| table.bind(id, local))?;
-        if is_listening { table.listen(id) } else { Ok(()) }
+        if is_listening { table.listen(id, libc::SOMAXCONN) } else { Ok(()) }
     });
     configured.ok()
 }

@@ -14,7 +14,7 @@ use crate::posix::files::{
 };
 use crate::posix::{is_inside, with_system};
 
-type Name = *const c_char;
+pub(super) type Name = *const c_char;
 
 overrides! {
     fn open(path: Name, flags: c_int, mode: c_uint) -> c_int {
@@ -52,11 +52,11 @@ overrides! {
     }
 
     fn fsync(fd: c_int) -> c_int {
-        sync().map(status)
+        sync(fd).map(status)
     }
 
     fn fdatasync(fd: c_int) -> c_int {
-        sync().map(status)
+        sync(fd).map(status)
     }
 
     fn mkdir(path: Name, mode: c_uint) -> c_int {
@@ -120,7 +120,7 @@ unsafe extern "C" {
 }
 
 /// Returns the real path behind the caller's path, or `None` outside a run.
-unsafe fn locate<'a>(path: Name) -> Option<Cow<'a, CStr>> {
+pub(super) unsafe fn locate<'a>(path: Name) -> Option<Cow<'a, CStr>> {
     let path = (is_inside() && !path.is_null()).then(|| CStr::from_ptr(path))?;
     let mounted = as_path(path).is_absolute().then(|| with_system(|it| it.mounted(as_path(path)))?);
     let mounted =
@@ -133,6 +133,9 @@ fn as_path(path: &CStr) -> &Path {
 }
 
 unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> Option<c_int> {
+    if !path.is_null() && CStr::from_ptr(path).to_bytes().ends_with(b"random") {
+        crate::chance::note();
+    }
     let path = locate(path)?;
     if flags & (O_CREAT | O_TRUNC) != 0 {
         announce_change(None);
@@ -150,7 +153,7 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
     Some(fd)
 }
 
-unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
+pub(super) unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
     let path = locate(path)?;
     Some(discard_change().map_or_else(|| real(path.as_ptr()), status))
 }
@@ -172,7 +175,7 @@ pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<i
     discarded.map(|result| count(result.map(|()| size())))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileId {
     device: u64,
     inode: u64,

@@ -46,6 +46,7 @@ mod director;
 mod events;
 mod files;
 mod names;
+mod paths;
 mod process;
 mod seccomp;
 mod sockets;

@@ -2,14 +2,15 @@
 //! also in runs that do not simulate the C library.
 
 use std::ffi::{c_int, c_long, c_void};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use libc::{EPERM, pthread_t, timespec};
 
 use super::{Symbol, fail};
-use crate::posix::{ROLE, Role, is_director, jobs, role};
+use crate::posix::{ROLE, Role, is_director, jobs, role, with_system};
 use crate::refused_call::{self, Call, is_process, refuse};
-use crate::watchdog;
+use crate::{chance, watchdog};
 
 /// The exit status of a failed `cargo test`.
 const FAILED_TEST: c_int = 101;
@@ -18,13 +19,20 @@ const FAILED_TEST: c_int = 101;
 type ThreadMain = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
 
 overrides! {
+    fn getpid() -> c_int {
+        chance::note();
+        None
+    }
+
     fn fork() -> c_int {
+        chance::note();
         refuse(Call::Command).then(|| fail(EPERM))
     }
 
     fn posix_spawnp(
         id: usize, file: usize, actions: usize, attributes: usize, arguments: usize, variables: usize
     ) -> c_int {
+        chance::note();
         if refuse(Call::Command) {
             return Some(EPERM);
         }
@@ -44,6 +52,9 @@ overrides! {
 
     fn sigaction(signal: c_int, new: usize, old: *mut libc::sigaction) -> c_int {
         ignores_handler(signal).then(|| {
+            if signal == libc::SIGTERM && new != 0 && is_process() {
+                with_system(|system| system.on_signal_handler());
+            }
             if !old.is_null() {
                 // All zeros are the default action.
                 old.write_bytes(0, 1);
@@ -55,6 +66,7 @@ overrides! {
     fn pthread_create(
         thread: *mut pthread_t, attributes: usize, main: ThreadMain, argument: *mut c_void
     ) -> c_int {
+        chance::note();
         let is_free = !jobs::claims_new_thread() && (is_process() || role() == Role::Joined);
         is_free.then(|| start_thread(thread, attributes, Start { main, argument }))
     }
@@ -135,20 +147,40 @@ unsafe extern "C-unwind" fn joined_main(start: *mut c_void) -> *mut c_void {
     main(argument)
 }
 
+/// Waits for a futex in virtual time. Returns whether it has changed. Nothing reports a change, so
+/// this looks again after a millisecond, and less often as the wait gets longer.
+fn wait_for_change(word: &AtomicU32, expected: u32, limit: Duration) -> bool {
+    let mut waited = Duration::ZERO;
+    while waited < limit {
+        if word.load(Ordering::Acquire) != expected {
+            return true;
+        }
+        let millis = (waited.as_millis() / 64).max(1) as u64;
+        let step = Duration::from_millis(millis).min(limit - waited);
+        jobs::sleep(step);
+        waited += step;
+    }
+    false
+}
+
 /// Handles a call of the C function `syscall`, or returns `None` to let the kernel handle it.
 #[inline(always)]
 pub(crate) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Option<c_long> {
-    let [_, operation, _, deadline, ..] = arguments;
+    let [address, operation, expected, deadline, ..] = arguments;
     let error = match number {
         _ if role() == Role::Outside => return None,
-        // tokio's pool waits for its keep-alive time of zero. std turns that into a deadline on the
+        // std turns a timeout, such as that of a `Condvar` or of tokio's pool, into a deadline on the
         // virtual clock, which means nothing to the kernel.
         libc::SYS_futex
             if role() == Role::Job
                 && operation as c_int & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT_BITSET =>
         {
             let deadline = (deadline as *const timespec).as_ref()?;
-            until(libc::CLOCK_MONOTONIC, deadline).is_zero().then_some(libc::ETIMEDOUT)?
+            let word = AtomicU32::from_ptr(address as *mut u32);
+            if wait_for_change(word, expected as u32, until(libc::CLOCK_MONOTONIC, deadline)) {
+                return Some(0);
+            }
+            libc::ETIMEDOUT
         }
         libc::SYS_socket if refuse(Call::OtherDescriptor) => EPERM,
         libc::SYS_io_uring_setup if !is_director() => libc::ENOSYS,

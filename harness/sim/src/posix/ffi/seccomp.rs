@@ -1,10 +1,13 @@
-//! Denies real sockets to code that bypasses the C library, such as rustix.
+//! Denies real sockets to code that bypasses the C library, such as rustix, and intercepts its renames.
 //!
 //! A filter cannot be turned off while the director runs, and threads and programs inherit it. So it
 //! applies only to system call instructions inside this executable. Calls from the C library have
 //! already passed the overrides.
 
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_LD, BPF_RET, BPF_W, sock_filter};
+
+/// The libc crate lacks this number for AArch64.
+const SYS_RENAMEAT: libc::c_long = if cfg!(target_arch = "aarch64") { 38 } else { 264 };
 
 /// Offsets in `struct seccomp_data`.
 const NUMBER: u32 = 0;
@@ -20,14 +23,21 @@ unsafe extern "C" {
 pub(crate) fn deny_raw_sockets() {
     let allow = statement(BPF_RET, libc::SECCOMP_RET_ALLOW);
     let deny = statement(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32);
-    let mut program = vec![
-        load(NUMBER),
-        jump(BPF_JEQ, libc::SYS_socket as u32, 2, 0),
-        jump(BPF_JEQ, libc::SYS_io_uring_setup as u32, 1, 0),
-        allow,
-    ];
-    program.extend(if_below((&raw const __executable_start).addr(), allow));
-    program.extend(if_below((&raw const _etext).addr(), deny));
+    let trap = statement(BPF_RET, libc::SECCOMP_RET_TRAP);
+    super::paths::handle_raw_renames();
+    let mut program = vec![load(NUMBER)];
+    for (number, action) in [
+        (libc::SYS_socket, deny),
+        (libc::SYS_io_uring_setup, deny),
+        (SYS_RENAMEAT, trap),
+        (libc::SYS_renameat2, trap),
+    ] {
+        let mut rule = if_below((&raw const __executable_start).addr(), allow).to_vec();
+        rule.extend(if_below((&raw const _etext).addr(), action));
+        rule.push(allow);
+        program.push(jump(BPF_JEQ, number as u32, 0, rule.len() as u8));
+        program.extend(rule);
+    }
     program.push(allow);
     let filter = libc::sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
     // SAFETY: the filter is valid during the call.

@@ -19,6 +19,7 @@ overrides! {
 
     fn bind(fd: c_int, address: *const u8, length: u32) -> c_int {
         if !is_simulated(fd) {
+            crate::chance::note();
             let real = || bind::real(fd, address, length);
             let bind = || director::bind(fd, slice(address, length as usize), real);
             if let Some(result) = is_director().then(bind)? {
@@ -26,14 +27,17 @@ overrides! {
             }
         }
         let address = slice(address, length as usize);
-        Some(status(call(fd, |table, id| {
+        let result = call(fd, |table, id| {
             table.bind(id, decode(address, table[id].kind.is_v6)?.ok_or(libc::EAFNOSUPPORT)?)
-        })))
+        });
+        let is_shared = result == Err(libc::EADDRINUSE)
+            && call(fd, |table, id| Ok(table[id].wants_shared_port())) == Ok(true);
+        Some(status(if is_shared { Err(deny(Call::SharedPort)) } else { result }))
     }
 
     fn listen(fd: c_int, backlog: c_int) -> c_int {
         if is_simulated(fd) {
-            return Some(status(call(fd, |table, id| table.listen(id))));
+            return Some(status(call(fd, |table, id| table.listen(id, backlog))));
         }
         is_director().then(|| status(director::listen(fd, || listen::real(fd, backlog))))
     }
@@ -58,6 +62,14 @@ overrides! {
 
     fn close(fd: c_int) -> c_int {
         (is_simulated(fd) && !sockets::close(fd)).then_some(0)
+    }
+
+    fn dup(fd: c_int) -> c_int {
+        is_simulated(fd).then(|| control(fd, libc::F_DUPFD, 0).unwrap_or_else(fail))
+    }
+
+    fn dup2(fd: c_int, to: c_int) -> c_int {
+        (is_simulated(fd) && is_inside()).then(|| fail(deny(Call::OtherDescriptor)))
     }
 
     fn getsockname(fd: c_int, start: *mut u8, length: *mut u32) -> c_int {

@@ -7,13 +7,13 @@ use libc::{MSG_DONTWAIT, MSG_PEEK, MSG_TRUNC, iovec, mmsghdr, msghdr};
 use tokio::io::ReadBuf;
 
 use super::files::discard_write;
-use super::{Output, count, director, fail, slice, slice_mut};
+use super::{Output, count, director, fail, last_error, slice, slice_mut};
 use crate::posix::Result;
-use crate::posix::sockets::{DRIVER, Received, blocking_call, is_simulated};
+use crate::posix::sockets::{DRIVER, Received, blocking_call, call, is_simulated};
 use crate::socket_abi::address::{decode, encode};
 
 /// The limit for copies of vectored data. It exceeds a socket's buffers, so it shortens no call.
-const COPY_MAX: usize = 192 * 1024;
+const COPY_MAX: usize = crate::state::SEND_BUFFER + 64 * 1024;
 
 type Byte = MaybeUninit<u8>;
 
@@ -73,6 +73,14 @@ overrides! {
             .then(|| count(transmit(fd, slice(data, size), flags, to)))
     }
 
+    fn sendfile(fd: c_int, file: c_int, offset: *mut i64, size: usize) -> isize {
+        is_simulated(fd).then(|| count(send_file(fd, file, offset.as_mut(), size)))
+    }
+
+    fn sendfile64(fd: c_int, file: c_int, offset: *mut i64, size: usize) -> isize {
+        is_simulated(fd).then(|| count(send_file(fd, file, offset.as_mut(), size)))
+    }
+
     fn sendmsg(fd: c_int, message: *const msghdr, flags: c_int) -> isize {
         is_simulated(fd).then(|| count(send_message(fd, &*message, flags)))
     }
@@ -84,6 +92,19 @@ overrides! {
 }
 
 unsafe fn receive(fd: c_int, to: &mut [Byte], flags: c_int, from: Output) -> Result<usize> {
+    let mut filled = receive_once(fd, to, flags, from)?;
+    let waits_for_all = flags & (libc::MSG_WAITALL | MSG_PEEK) == libc::MSG_WAITALL
+        && call(fd, |table, id| Ok(table[id].kind.is_udp)) == Ok(false);
+    while waits_for_all
+        && (1..to.len()).contains(&filled)
+        && let Ok(size @ 1..) = receive_once(fd, &mut to[filled..], flags, from)
+    {
+        filled += size;
+    }
+    Ok(filled)
+}
+
+unsafe fn receive_once(fd: c_int, to: &mut [Byte], flags: c_int, from: Output) -> Result<usize> {
     blocking_call(fd, flags, libc::SO_RCVTIMEO, |table, id| {
         let socket = &mut table[id];
         let Received { size, sender } =
@@ -123,6 +144,27 @@ fn transmit(fd: c_int, data: &[u8], flags: c_int, to: &[u8]) -> Result<usize> {
         };
         table.send(id, data, to)
     })
+}
+
+unsafe fn send_file(
+    fd: c_int,
+    file: c_int,
+    offset: Option<&mut i64>,
+    size: usize,
+) -> Result<usize> {
+    if is_simulated(file) {
+        return Err(libc::EINVAL);
+    }
+    let start = offset.as_deref().copied().unwrap_or_else(|| libc::lseek(file, 0, libc::SEEK_CUR));
+    let mut data = vec![0; size.min(COPY_MAX)];
+    let length = libc::pread(file, data.as_mut_ptr().cast(), data.len(), start);
+    data.truncate(usize::try_from(length).map_err(|_| last_error())?);
+    let sent = if data.is_empty() { 0 } else { transmit(fd, &data, 0, &[])? };
+    match offset {
+        Some(offset) => *offset += sent as i64,
+        None => _ = libc::lseek(file, sent as i64, libc::SEEK_CUR),
+    }
+    Ok(sent)
 }
 
 unsafe fn send_message(fd: c_int, message: &msghdr, flags: c_int) -> Result<usize> {

@@ -100,6 +100,12 @@ impl Socket {
         ip.is_loopback() || ip == self.ip
     }
 
+    /// Returns whether it is a UDP socket that Linux would let share a port.
+    pub fn wants_shared_port(&self) -> bool {
+        let is_set = |name| self.options.is_set(SOL_SOCKET, name);
+        self.kind.is_udp && (is_set(SO_REUSEPORT) || is_set(SO_REUSEADDR))
+    }
+
     fn conflicts(&self, wanted: SocketAddr, other: &Socket) -> bool {
         let both = |name| [self, other].iter().all(|it| it.options.is_set(SOL_SOCKET, name));
         let overlaps = other.covers(wanted)
@@ -201,16 +207,29 @@ impl Table {
         let own = SocketAddr::new(from, to.port());
         match self.listener(from, to) {
             None if has_listener(process, to) => Some(to),
-            None if to.is_ipv4() && self.listener(from, own).is_none() => Some(own),
+            None if to.is_ipv4() && self.listener(from, own).is_none() => {
+                if !has_listener(process, own) {
+                    let hint = format!(
+                        "nothing listens on {to}: each simulated host has its own loopback, and cannot reach \
+                         the servers of this machine. Run the server as a host, for example with `sim.program`"
+                    );
+                    with_system(|system| system.hint(hint));
+                }
+                Some(own)
+            }
             wire => wire,
         }
     }
 
-    /// Returns the wire address of the socket that listens on `address`.
+    /// Returns the wire address of a socket that listens on `address`. With `SO_REUSEPORT`, Linux
+    /// chooses one by a hash of the connection.
     fn listener(&self, namespace: IpAddr, address: SocketAddr) -> Option<SocketAddr> {
-        self.bound_to(namespace, address.port()).find_map(|id| match &self[id].state {
+        let all = self.bound_to(namespace, address.port()).filter_map(|id| match &self[id].state {
             State::Listening(listener) if self[id].covers(address) => Some(listener.local_addr()),
             _ => None,
-        })
+        });
+        let all = Vec::from_iter(all);
+        let hash = harness_env::rng::derive_n(0, self.created_sockets) as usize;
+        Some(all[hash.checked_rem(all.len())?])
     }
 }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 use std::os::fd::RawFd;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
 use rustc_hash::FxHashMap;
 
@@ -35,8 +35,7 @@ pub(crate) struct Id(u64);
 pub(crate) struct Table {
     sockets: FxHashMap<Id, Socket>,
     descriptors: BTreeMap<RawFd, Id>,
-    created_sockets: u64,
-    created_descriptors: RawFd,
+    pub(super) created_sockets: u64,
     pub(super) addresses: Addresses,
 }
 
@@ -81,8 +80,10 @@ impl Table {
     }
 
     pub fn add_descriptor(&mut self, id: Id) -> RawFd {
-        self.created_descriptors += 1;
-        self.link(DRIVER + self.created_descriptors, id)
+        // A static can keep a socket after its run, and close it in a later one. So runs share no numbers.
+        static CREATED: AtomicU32 = AtomicU32::new(0);
+        let number = CREATED.fetch_add(1, Relaxed) % (RawFd::MAX - DRIVER) as u32;
+        self.link(DRIVER + 1 + number as RawFd, id)
     }
 
     pub(super) fn adopt(&mut self, fd: RawFd, id: Id) -> Result<RawFd> {

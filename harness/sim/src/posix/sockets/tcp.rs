@@ -65,7 +65,11 @@ impl Connected {
 
 impl Socket {
     pub fn shutdown(&mut self, how: i32) -> Result<()> {
-        self.peer()?;
+        match self.state {
+            State::Listening(_) if how == libc::SHUT_WR => {}
+            State::Listening(_) => self.state = State::Idle,
+            _ => _ = self.peer()?,
+        }
         if let State::Connected(connected) = &mut self.state {
             connected.has_shut_reads |= how != libc::SHUT_WR;
             if how != libc::SHUT_RD {
@@ -98,7 +102,7 @@ impl Socket {
 }
 
 impl Table {
-    pub fn listen(&mut self, id: Id) -> Result<()> {
+    pub fn listen(&mut self, id: Id, backlog: i32) -> Result<()> {
         match self[id].state {
             State::Idle => {}
             State::Listening(_) => return Ok(()),
@@ -121,7 +125,10 @@ impl Table {
             Err(error) if error.kind() == ErrorKind::AddrInUse => listen_now(socket.process, spare),
             result => result,
         };
-        socket.state = State::Listening(listener.map_err(errno)?);
+        let listener = listener.map_err(errno)?;
+        // Linux takes a negative number as its maximum.
+        listener.limit_backlog(backlog as u32 as usize);
+        socket.state = State::Listening(listener);
         Ok(())
     }
 

@@ -12,11 +12,18 @@ use super::addresses::{Pair, forward};
 use super::events::{Events, flag};
 use super::socket::{Received, Socket, State, errno};
 use super::table::{Id, Table};
-use crate::io_events::{self, Operation};
-use crate::posix::Result;
+use crate::io_events::{self, Channel, Operation};
+use crate::posix::{Result, with_system};
 use crate::udp;
 
 const DATAGRAM_MAX: usize = 65_507;
+/// The memory that Linux charges for a datagram besides its content, at least.
+const OVERHEAD: usize = 768;
+const DNS_PORT: u16 = 53;
+const NO_NAME_SERVER: &str = "a host queries a DNS server, as hickory does, but in-process hosts can only \
+                              use `getaddrinfo`; turn that resolver off, or use `Program::function`";
+const FULL_BUFFER: &str = "a UDP socket has more unread datagrams than fit its receive buffer; Linux \
+                           would drop the later ones, but the simulator keeps up to 1,024";
 
 #[derive(Default)]
 pub(super) struct Datagrams {
@@ -73,12 +80,14 @@ impl Socket {
         self.collect_arrivals();
         self.error.take().map_or(Ok(()), Err)?;
         let process = self.process;
+        let local = SocketAddr::new(self.ip, self.local.map_or(0, |local| local.port()));
         let datagrams = self.datagrams();
         let Datagram { sender, bytes } = datagrams.inbox.front().ok_or(libc::EAGAIN)?;
         buffer.put_slice(&bytes[..bytes.len().min(buffer.remaining())]);
         let received = Received { size: bytes.len(), sender: Some(datagrams.visible(*sender)) };
         if !is_peek {
-            io_events::record(process, Operation::Read, *sender, false, bytes);
+            let channel = Channel { local, peer: *sender, is_client: false, is_datagram: true };
+            io_events::record(process, Operation::Read, channel, bytes);
             datagrams.inbox.pop_front();
         }
         Ok(received)
@@ -100,9 +109,21 @@ impl Socket {
         match arrival {
             Arrival::Datagram(_, bytes) if has_room && (is_from_peer || self.peer.is_none()) => {
                 self.datagrams().inbox.push_back(Datagram { sender, bytes });
+                self.warn_if_overfull();
             }
             Arrival::Refusal(_) if is_from_peer => self.error = Some(libc::ECONNREFUSED),
             _ => {}
+        }
+    }
+
+    /// Computation takes no time, so a burst arrives at once. Dropping it would blame readers that keep up.
+    fn warn_if_overfull(&mut self) {
+        let size = self.options.get(self.kind, libc::SOL_SOCKET, libc::SO_RCVBUF).ok();
+        let size =
+            size.and_then(|bytes| bytes.try_into().ok()).map_or(i32::MAX, i32::from_ne_bytes);
+        let earlier = self.datagrams().inbox.iter().rev().skip(1);
+        if earlier.map(|datagram| datagram.bytes.len() + OVERHEAD).sum::<usize>() > size as usize {
+            with_system(|system| system.warn(FULL_BUFFER.to_owned()));
         }
     }
 
@@ -134,9 +155,14 @@ impl Table {
             socket.addresses_for(to.or(socket.peer).ok_or(libc::EDESTADDRREQ)?)?;
         if bytes.len() > DATAGRAM_MAX {
             return Err(libc::EMSGSIZE);
+        } else if server.port() == 0 {
+            return Err(libc::EINVAL);
         }
         socket.error.take().map_or(Ok(()), Err)?;
         let Socket { process, ip, .. } = *socket;
+        if server.port() == DNS_PORT && !udp::has_server(DNS_PORT) {
+            with_system(|system| system.warn(NO_NAME_SERVER.to_owned()));
+        }
         if socket.is_local(server.ip()) {
             let is_receiver = |it: &Id| self[*it].kind.is_udp && self[*it].covers(server);
             let receiver = self.bound_to(ip, server.port()).find(is_receiver);
@@ -157,7 +183,8 @@ impl Table {
             datagrams.backends.insert(server, backend);
         }
         datagrams.port.as_ref().ok_or(libc::ENETUNREACH)?.send(backend, bytes.to_vec());
-        io_events::record(process, Operation::Write, backend, true, bytes);
+        let channel = Channel { local: client, peer: backend, is_client: true, is_datagram: true };
+        io_events::record(process, Operation::Write, channel, bytes);
         Ok(())
     }
 }

@@ -1,0 +1,212 @@
+//! Records the points of a run, and keeps at each only the faults that could have an effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use harness_sim::io_events::IoEvent;
+
+use super::injector::Exposure;
+use super::plan::Durations;
+use super::points::{Point, Rank, Ranker};
+use super::schedule::{Action, Call, Moment};
+use super::trace::{Counts, Trace};
+use crate::Sim;
+use crate::faults::{Request, Victim};
+use crate::hosts::TEST_HOST;
+
+/// A fault this close to the end of chaos comes after the test's work.
+const LAST_MOMENT: Duration = Duration::from_millis(2);
+/// A baseline passes on this many points, or as many as the budget has runs.
+const BASELINE_POINTS_MIN: usize = 2000;
+const RECOVERY_POINTS_MAX: usize = 100;
+/// When a program does something new, this many calls before it count as new too.
+const CAUSING_CALLS: usize = 3;
+
+#[derive(Default)]
+pub(super) struct Recorder {
+    /// `None` while no points are recorded.
+    pub ranker: Option<Ranker>,
+    pub is_baseline: bool,
+    points: Vec<Point>,
+    victims: BTreeMap<String, Usage>,
+    counts: Counts,
+}
+
+struct Usage {
+    victim: Victim,
+    peers: BTreeSet<String>,
+}
+
+impl Recorder {
+    /// `event` is `None` for a name lookup.
+    pub fn record_call(
+        &mut self,
+        sim: Sim,
+        exposures: &[Exposure],
+        (nth, call): (u32, &Call),
+        event: Option<&IoEvent>,
+        at: Duration,
+    ) {
+        let Some(ranker) = &mut self.ranker else { return };
+        let message = event.and_then(|event| event.message.as_ref());
+        let mut actions = allowed_actions(exposures);
+        actions.retain(|action| match action {
+            Action::FailLookups => event.is_none(),
+            _ if event.is_none() => false,
+            Action::LoseReply => event.is_some_and(|event| Request::of(sim, event).is_some()),
+            Action::Reset => message.is_some_and(|message| !message.is_datagram),
+            Action::Duplicate | Action::Reorder => {
+                message.is_some_and(|message| message.is_datagram)
+            }
+            _ => true,
+        });
+        if event.is_none() && actions.is_empty() {
+            return;
+        }
+        let name = exposures[0].victim.programs.to_string();
+        let rank = match event {
+            Some(_) => ranker.rank(&name, Some(call), message),
+            // It must not count as the predecessor of the victim's next call.
+            None => ranker.rank(&format!("lookups of {name}"), Some(call), None),
+        };
+        self.counts.calls += usize::from(event.is_some());
+        if *call == Call::AfterFileChange && actions.iter().any(|action| action.stops_programs()) {
+            self.counts.async_changes += 1;
+        }
+        if rank.is_new {
+            for cause in self.points.iter_mut().rev().take(CAUSING_CALLS) {
+                cause.rank.level = cause.rank.level.min(rank.level + 1);
+                cause.rank.is_repeat = false;
+            }
+        }
+        let peer = message.map(|message| place_of(sim, message.peer));
+        let peers = Vec::from_iter(peer.filter(|peer| *peer != exposures[0].victim.host));
+        self.add(exposures, Moment::Call(nth, call.clone()), actions, peers, at, rank);
+    }
+
+    /// Records a point without a call.
+    pub fn record_time(&mut self, exposures: &[Exposure], moment: &Moment, at: Duration) {
+        let Some(ranker) = &mut self.ranker else { return };
+        let name = exposures[0].victim.programs.to_string();
+        if !self.points.iter().any(|point| point.moment == *moment && point.victim == name) {
+            let rank = ranker.rank(&name, None, None);
+            let mut actions = allowed_actions(exposures);
+            actions.retain(|action| !matches!(action, Action::LoseReply | Action::FailLookups));
+            self.add(exposures, moment.clone(), actions, Vec::new(), at, rank);
+        }
+    }
+
+    fn add(
+        &mut self,
+        exposures: &[Exposure],
+        moment: Moment,
+        actions: Vec<Action>,
+        peers: Vec<String>,
+        at: Duration,
+        rank: Rank,
+    ) {
+        let victim = &exposures[0].victim;
+        let name = victim.programs.to_string();
+        let usage = self.victims.entry(name.clone());
+        let usage =
+            usage.or_insert_with(|| Usage { victim: victim.clone(), peers: BTreeSet::new() });
+        usage.peers.extend(peers.iter().cloned());
+        if self.is_baseline || !rank.is_repeat {
+            self.points.push(Point {
+                victim: name,
+                is_pod: victim.is_pod,
+                moment,
+                actions,
+                peers,
+                at,
+                rank,
+            });
+        }
+    }
+
+    /// Moves the points into `trace`. `start` is the time at which chaos began.
+    pub fn finish(self, sim: Sim, start: Duration, trace: &mut Trace) {
+        let Recorder { mut points, victims, mut counts, is_baseline, .. } = self;
+        let reaches =
+            BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(sim, usage))));
+        for point in &mut points {
+            if !matches!(point.moment, Moment::Call(..)) {
+                point.peers = victims[&point.victim].peers.iter().cloned().collect();
+            }
+            reaches[&point.victim].restrict(point, start);
+        }
+        points.retain(|point| {
+            let is_in_time =
+                matches!(point.moment, Moment::Call(..)) || point.at + LAST_MOMENT < trace.length;
+            is_in_time && !point.actions.is_empty()
+        });
+        let config = &sim.state().config;
+        let durations = Durations::of(config);
+        for point in &points {
+            counts.points_without_repeats += usize::from(!point.rank.is_repeat);
+            counts.faults += durations.choices(point, trace.length).len();
+        }
+        points.sort_by_key(|point| (point.rank.is_repeat, point.rank.level));
+        points.truncate(if is_baseline {
+            config.budget.max(BASELINE_POINTS_MIN)
+        } else {
+            RECOVERY_POINTS_MAX
+        });
+        trace.points = points;
+        trace.counts = counts;
+    }
+}
+
+fn allowed_actions(exposures: &[Exposure]) -> Vec<Action> {
+    let is_allowed = |action: &Action| exposures.iter().any(|exposure| exposure.allows(*action));
+    Action::ALL.into_iter().filter(is_allowed).collect()
+}
+
+/// Returns the pod or host of a process.
+fn place_of(sim: Sim, process: usize) -> String {
+    let Some(unit) = sim.unit_of(process) else { return TEST_HOST.to_owned() };
+    unit.pod.as_ref().map_or(&unit.host, |pod| &pod.alias).clone()
+}
+
+/// The resources that a victim has used in this run.
+struct Reach {
+    has_tcp: bool,
+    has_one_peer: bool,
+    handles_termination: bool,
+    last_disk_use: Option<Duration>,
+    last_datagram: Option<Duration>,
+}
+
+impl Reach {
+    fn of(sim: Sim, Usage { victim, peers }: &Usage) -> Self {
+        let units = sim.state().processes.borrow().clone();
+        let processes = units.iter().filter(|(_, unit)| victim.programs.covers(sim, unit));
+        let processes = Vec::from_iter(processes.map(|(process, _)| *process));
+        Reach {
+            has_tcp: victim.host == TEST_HOST
+                || processes.iter().any(|id| sim.world.has_used_tcp(*id)),
+            has_one_peer: peers.len() == 1,
+            handles_termination: processes.iter().any(|id| sim.world.handles_termination(*id)),
+            last_disk_use: sim.world.last_disk_use(&victim.host),
+            last_datagram: sim.last_datagram(&victim.network()),
+        }
+    }
+
+    /// Removes the faults that would have no effect, or the same effect as another one.
+    fn restrict(&self, point: &mut Point, start: Duration) {
+        let now = Some(start + point.at);
+        let allowed = point.actions.clone();
+        point.actions.retain(|action| match action {
+            Action::SlowDisk | Action::FillDisk => self.last_disk_use >= now,
+            Action::Duplicate | Action::Reorder => self.last_datagram >= now,
+            Action::Reset => self.has_tcp,
+            Action::Isolate | Action::DelayPackets | Action::DropPackets => {
+                self.has_tcp || self.last_datagram.is_some()
+            }
+            Action::Cut if self.has_one_peer && allowed.contains(&Action::Isolate) => false,
+            Action::Cut | Action::CutOutgoing | Action::CutIncoming => !point.peers.is_empty(),
+            Action::Terminate => self.handles_termination || !allowed.contains(&Action::Kill),
+            _ => true,
+        });
+    }
+}

@@ -1,0 +1,91 @@
+//! What a run tells the search.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Schedule;
+use super::pins::Anchor;
+use super::points::Point;
+
+/// What a run records besides its result. None of it changes the run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Detail {
+    /// The points for further faults.
+    pub has_points: bool,
+    /// The messages for a report, and the artifacts of a failure.
+    pub has_report: bool,
+    /// Whether it writes artifacts even if it passes.
+    pub is_replay: bool,
+}
+
+impl Detail {
+    pub const RESULT: Detail = Detail { has_points: false, has_report: false, is_replay: false };
+    pub const POINTS: Detail = Detail { has_points: true, ..Detail::RESULT };
+    pub const REPORT: Detail = Detail { has_report: true, ..Detail::RESULT };
+}
+
+/// One kind of fault in one `chaos` call.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Allowance {
+    pub target: String,
+    pub kind: String,
+}
+
+/// A fault that has started.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Start {
+    /// The time since the start of chaos.
+    pub at: Duration,
+    pub allowances: Vec<Allowance>,
+    /// Whether it stopped a program, or affected a packet, a disk or a clock.
+    pub has_effect: bool,
+    /// The message at which it started.
+    pub anchor: Option<Anchor>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Trace {
+    /// By the fault's index.
+    pub(super) starts: Vec<Option<Start>>,
+    pub(super) allowances: BTreeSet<Allowance>,
+    /// Whether async code changed a file between a kill and the `await` at which it took effect.
+    pub(super) has_late_change: bool,
+    /// The time from the start of chaos to its end.
+    pub(super) length: Duration,
+    /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
+    pub(super) points: Vec<Point>,
+    pub(super) counts: Counts,
+}
+
+/// The totals of a run, including the points that were dropped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub calls: usize,
+    pub points_without_repeats: usize,
+    /// The faults that could start at all points.
+    pub faults: usize,
+    /// The file changes before which a host could not be stopped.
+    pub async_changes: usize,
+}
+
+impl Trace {
+    /// Returns the error for a pinned fault that has not tested anything.
+    pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {
+        if let Some(index) = self.starts.iter().position(Option::is_none) {
+            let fault = &schedule.faults[index];
+            return Some(format!(
+                "the pinned fault \"{fault}\" did not occur. A name is wrong, the test no longer reaches this \
+                 point, or no `chaos` call allows the fault there; search again without the schedule"
+            ));
+        }
+        let fault =
+            &schedule.faults[self.starts.iter().flatten().position(|start| !start.has_effect)?];
+        let cause = match fault.duration {
+            Duration::ZERO => "Add its duration, as in `, for 500ms`, or search again",
+            _ => "Search again",
+        };
+        Some(format!("the pinned fault \"{fault}\" had no effect. {cause} without the schedule"))
+    }
+}

@@ -1,0 +1,153 @@
+//! The further path functions that C libraries use, and renames that bypass the C library.
+
+use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
+use std::sync::Once;
+
+use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW};
+
+use super::files::{Name, change, locate};
+use super::last_error;
+use crate::posix::files::discard_change;
+
+overrides! {
+    fn access(path: Name, mode: c_int) -> c_int {
+        Some(access::real(locate(path)?.as_ptr(), mode))
+    }
+
+    fn faccessat(directory: c_int, path: Name, mode: c_int, flags: c_int) -> c_int {
+        Some(faccessat::real(directory, locate(path)?.as_ptr(), mode, flags))
+    }
+
+    fn statvfs(path: Name, to: usize) -> c_int {
+        Some(statvfs::real(locate(path)?.as_ptr(), to))
+    }
+
+    fn statvfs64(path: Name, to: usize) -> c_int {
+        Some(statvfs::real(locate(path)?.as_ptr(), to))
+    }
+}
+
+/// Before release 2.33, glibc has no symbols with these names, so they call the kernel.
+macro_rules! stat_functions {
+    ($($name:ident: $flags:expr,)*) => {$(
+        #[unsafe(no_mangle)]
+        unsafe extern "C" fn $name(path: Name, to: *mut c_void) -> c_int {
+            fstatat(AT_FDCWD, path, to, $flags)
+        }
+    )*};
+}
+
+stat_functions! {
+    stat: 0,
+    stat64: 0,
+    lstat: AT_SYMLINK_NOFOLLOW,
+    lstat64: AT_SYMLINK_NOFOLLOW,
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn fstatat(directory: c_int, path: Name, to: *mut c_void, flags: c_int) -> c_int {
+    let located = locate(path);
+    let path = located.as_deref().map_or(path, CStr::as_ptr);
+    libc::syscall(libc::SYS_newfstatat, c_long::from(directory), path, to, c_long::from(flags))
+        as c_int
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn fstatat64(
+    directory: c_int,
+    path: Name,
+    to: *mut c_void,
+    flags: c_int,
+) -> c_int {
+    fstatat(directory, path, to, flags)
+}
+
+overrides! {
+    fn fopen(path: Name, mode: Name) -> *mut c_void {
+        open_stream(path, mode)
+    }
+
+    fn fopen64(path: Name, mode: Name) -> *mut c_void {
+        open_stream(path, mode)
+    }
+
+    fn remove(path: Name) -> c_int {
+        change(path, |path| remove::real(path))
+    }
+
+    fn truncate(path: Name, length: i64) -> c_int {
+        change(path, |path| truncate::real(path, length))
+    }
+
+    fn truncate64(path: Name, length: i64) -> c_int {
+        change(path, |path| truncate::real(path, length))
+    }
+
+    fn mkdirat(directory: c_int, path: Name, mode: c_uint) -> c_int {
+        change(path, |path| mkdirat::real(directory, path, mode))
+    }
+
+    fn utimensat(directory: c_int, path: Name, times: usize, flags: c_int) -> c_int {
+        change(path, |path| utimensat::real(directory, path, times, flags))
+    }
+
+    fn link(from: Name, to: Name) -> c_int {
+        let from = locate(from)?;
+        change(to, |to| link::real(from.as_ptr(), to))
+    }
+
+    fn renameat(source: c_int, from: Name, target: c_int, to: Name) -> c_int {
+        Some(rename(source, from, target, to, 0))
+    }
+}
+
+unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
+    let path = locate(path)?;
+    let is_write = CStr::from_ptr(mode).to_bytes().iter().any(|letter| b"wa+".contains(letter));
+    let is_discarded = is_write && discard_change().is_some();
+    Some(fopen::real(if is_discarded { c"/dev/null" } else { &path }.as_ptr(), mode))
+}
+
+unsafe fn rename(source: c_int, from: Name, target: c_int, to: Name, flags: c_uint) -> c_int {
+    let located = locate(from);
+    let from = located.as_deref().map_or(from, CStr::as_ptr);
+    let [source, target] = [source, target].map(c_long::from);
+    let real = |to: Name| {
+        libc::syscall(libc::SYS_renameat2, source, from, target, to, c_long::from(flags)) as c_int
+    };
+    change(to, real).unwrap_or_else(|| real(to))
+}
+
+/// Handles the `SIGSYS` with which the [filter](super::seccomp) reports a raw rename, as rustix
+/// makes for tempfile's `persist`.
+pub(super) fn handle_raw_renames() {
+    static INSTALL: Once = Once::new();
+    // SAFETY: all zeros are a valid `sigaction`, and the handler has the signature for `SA_SIGINFO`.
+    INSTALL.call_once(|| unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        action.sa_sigaction = on_raw_rename as *const () as usize;
+        action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER;
+        libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut());
+    });
+}
+
+/// The thread itself has caused the signal, with a system call. So any code may run here.
+unsafe extern "C" fn on_raw_rename(
+    _: c_int,
+    _: *mut libc::siginfo_t,
+    context: *mut libc::ucontext_t,
+) {
+    let registers = &mut (*context).uc_mcontext;
+    #[cfg(target_arch = "x86_64")]
+    let ([number, source, from, target, to, flags], result) = {
+        use libc::{REG_R8, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RSI};
+        let names = [REG_RAX, REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8];
+        (names.map(|name| registers.gregs[name as usize]), &mut registers.gregs[REG_RAX as usize])
+    };
+    #[cfg(target_arch = "aarch64")]
+    let ([number, source, from, target, to, flags], result) =
+        ([8, 0, 1, 2, 3, 4].map(|index| registers.regs[index] as i64), &mut registers.regs[0]);
+    let flags = if number == libc::SYS_renameat2 { flags as c_uint } else { 0 };
+    let status = rename(source as c_int, from as Name, target as c_int, to as Name, flags);
+    *result = i64::from(if status == 0 { 0 } else { -last_error() }) as _;
+}
