@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "users call tokio::spawn and read the clock")]
 
 mod adapters;
+mod advice;
 mod benchmark;
 mod blocking;
 mod environment;
@@ -10,6 +11,7 @@ mod faults;
 mod kubernetes;
 mod lines;
 mod linux;
+mod pins;
 mod pods;
 mod processes;
 mod real_world;
@@ -21,6 +23,7 @@ mod strictness;
 mod tickets;
 mod timers;
 mod tutorial;
+mod verdicts;
 
 use std::time::Duration;
 
