@@ -27,7 +27,7 @@ fn order_is_charged_once() {
         let ledger = Arc::new(Mutex::new(Vec::new()));
         let shared = ledger.clone();
         sim.host("bank", async move |_| Ok(bank(shared.clone()).await?));
-        sim.chaos("bank", &[Chaos::Kill, Chaos::LostReply]);
+        sim.chaos("bank", Chaos::ANY);
         sim.client("shop", async |_| Ok(pay("order-1").await?)).await?;
         assert!(ledger.lock().unwrap().len() == 1, "the order was charged twice");
         Ok(())
