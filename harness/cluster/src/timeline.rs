@@ -177,6 +177,8 @@ fn readable_text(head: &[u8]) -> String {
         && first_line.iter().all(is_text)
     {
         vec![first_line]
+    } else if head.iter().all(is_text) && is_redis_length(first_line) {
+        head.split(u8::is_ascii_whitespace).filter(|line| !is_redis_length(line)).collect()
     } else if head.iter().all(is_text) {
         vec![head]
     } else {
@@ -190,6 +192,10 @@ fn readable_text(head: &[u8]) -> String {
         text.replace_range(TEXT_MAX.., "…");
     }
     text
+}
+
+fn is_redis_length(line: &[u8]) -> bool {
+    matches!(line, [b'*' | b'$', digits @ ..] if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit))
 }
 
 /// Makes this process write its timeline to a file as it happens.
@@ -231,6 +237,7 @@ fn message_shows_its_text_without_framing() {
         (&b"POST /charge HTTP/1.1\r\nhost: bank\r\n\r\n"[..], "POST /charge HTTP/1.1"),
         (b"Q\0\0\0\x0bCOMMIT\0", "COMMIT"),
         (b"+5\n", "+5"),
+        (b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n", "INCR n"),
         (b"\x1b[31m\xff\0x", ""),
         (b"\x17\x03\x03\0\x10abcdef", ""),
     ] {

@@ -219,8 +219,11 @@ impl<'a> Planner<'a> {
                 let class = third.point.rank.class;
                 let is_again =
                     (class, action, duration) == (origin.class, second.action, second.duration);
-                if is_again || !known.contains(&class) {
-                    let first = &schedule.faults[0];
+                let first = &schedule.faults[0];
+                // Three long outages in a row mostly test how long the test waits.
+                let is_short = first.duration + second.duration + duration
+                    <= 2 * self.durations.long + self.durations.short;
+                if is_short && (is_again || !known.contains(&class)) {
                     third.cost += origin.cost / 2
                         + u32::from(first.action != action)
                         + u32::from(!is_again)

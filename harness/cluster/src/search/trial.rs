@@ -70,20 +70,7 @@ impl Trial {
 
     /// Returns what tells its failure from others, or `None` if it has not failed.
     pub fn symptom(&self) -> Option<String> {
-        let message = self.failure.as_ref().filter(|_| !self.is_inconclusive)?;
-        let without_numbers = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
-        // A source location identifies an assertion, whatever values it shows.
-        Some(
-            match message
-                .lines()
-                .find_map(|line| line.rsplit_once(" (").filter(|(_, end)| end.contains(".rs:")))
-            {
-                Some((_, location)) => {
-                    without_numbers(message.lines().next().unwrap_or_default()) + location
-                }
-                None => without_numbers(message),
-            },
-        )
+        self.failure.as_deref().filter(|_| !self.is_inconclusive).map(without_values)
     }
 
     /// Identifies the case that a run has tested, unless it has crashed.
@@ -229,4 +216,30 @@ pub(super) fn tail(path: &Path) -> io::Result<String> {
         if skipped > 0 { format!("({skipped} bytes omitted)\n").into() } else { Vec::new() };
     file.read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the words and the source location of a failure message, without what varies between runs.
+fn without_values(message: &str) -> String {
+    let mut ends = message.lines().filter_map(|line| Some(line.rsplit_once(" (")?.1));
+    let location = ends.find(|end| end.contains(".rs:")).unwrap_or_default();
+    let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
+    let is_value =
+        |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
+    let words = sentence.split_whitespace().filter(|word| !is_value(word));
+    String::from_iter(words.chain([location]))
+}
+
+#[test]
+fn failures_differ_by_words_and_location_but_not_by_values() {
+    for (first, second, is_same) in [
+        ("late by 45.1s (a.rs:1:2)", "late by 500ms (a.rs:1:2)", true),
+        ("db-1 lost 9f3a-b (a.rs:1:2)", "db-2 lost c4de-f (a.rs:1:2)", true),
+        ("lost [\"a\"] (a.rs:1:2)", "lost [] (a.rs:1:2)", true),
+        ("no key \"tea\"", "no key \"milk\"", true),
+        ("differ\n left: A\n right: B (a.rs:1:2)", "differ\n left: A\n right: C (a.rs:1:2)", true),
+        ("lost (a.rs:1:2)", "lost (a.rs:7:2)", false),
+        ("error: refused", "error: timed out", false),
+    ] {
+        assert_eq!(without_values(first) == without_values(second), is_same, "{first}");
+    }
 }
