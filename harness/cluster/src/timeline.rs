@@ -24,6 +24,8 @@ const LAST_MESSAGES: usize = 10;
 const KEPT_MESSAGES: usize = 20_000;
 const KEPT_BYTES: usize = 160;
 const TEXT_MAX: usize = 64;
+/// A message that is younger at the end of the run had no chance to be read.
+const FLIGHT_TIME: Duration = Duration::from_millis(2);
 
 /// In a run's own process: gets each line at once, in case the process crashes.
 static JOURNAL: OnceLock<File> = OnceLock::new();
@@ -152,7 +154,8 @@ impl Sim {
                 next = Some(index + 1);
                 let is_read =
                     messages.reads.get(&message.flow).is_some_and(|read| *read >= message.at);
-                let fate = if is_read { "" } else { " (never read)" };
+                let is_in_flight = self.elapsed() < message.at + FLIGHT_TIME;
+                let fate = if is_read || is_in_flight { "" } else { " (never read)" };
                 text += &line(message.at, &format!("{}{fate}", self.describe_message(message)));
             }
             if let Some(entry) = entries.get(position) {

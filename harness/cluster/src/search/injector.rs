@@ -185,7 +185,12 @@ impl Injector {
             );
             for (index, fault) in self.schedule.faults.iter().enumerate() {
                 if fault.victim == name && self.is_due(index, (nth, &call), event) {
-                    let description = event.map(describe).unwrap_or_default();
+                    let (nth, description) = match fault.moment {
+                        Moment::Call(nth, _) if !fault.words.is_empty() => {
+                            (nth, format!(" containing {}", fault.words.join(" ")))
+                        }
+                        _ => (nth, event.map(describe).unwrap_or_default()),
+                    };
                     sim.log_detail(format!("{name}: {} {call}{description}", ordinal(nth)));
                     self.begin_at_call(sim, index, &exposures, event);
                 }

@@ -125,7 +125,7 @@ fn report_shows_the_messages_around_the_fault() {
     faults and notes:
         0.000s chaos on bank
         0.002s   test -> bank: charge tea
-        0.003s bank: 1st read from test (size 11, words "charge tea")
+        0.003s bank: 1st read from test containing charge tea
         0.003s one-way partition from bank to test
         0.003s   bank -> test: paid 1 (never read)
         0.503s reset the connections between test and bank
