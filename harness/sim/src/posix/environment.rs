@@ -7,8 +7,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char};
 
-use crate::World;
 use crate::process_state::ProcessId;
+use crate::{World, current};
 
 type Entry = *mut c_char;
 
@@ -42,7 +42,8 @@ impl World {
     #[doc(hidden)]
     pub fn list_variables(&self, process: usize, variables: &[(String, String)]) {
         assert!(crate::fork::is_run_process(), "other tests would see the variables");
-        let running = INSTALLED.get().map(|(running, _)| running);
+        // A process that lists its first variables has nothing installed yet.
+        let running = INSTALLED.get().map(|(running, _)| running).or_else(current::process);
         switch_to(None);
         let texts =
             variables.iter().flat_map(|(name, value)| CString::new(format!("{name}={value}")));
