@@ -1,6 +1,7 @@
 //! Threads, sleeps, signals and child processes. Most of these are [refused](crate::refused_call),
 //! also in runs that do not simulate the C library.
 
+use std::cell::Cell;
 use std::ffi::{c_int, c_long, c_void};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -147,6 +148,18 @@ unsafe extern "C-unwind" fn joined_main(start: *mut c_void) -> *mut c_void {
     main(argument)
 }
 
+/// Returns the time left for a futex wait. A real clock passes a deadline, but the virtual one stops on
+/// it, and `Condvar::wait_timeout_while` would wait for zero time forever. So a repeated wait takes a tick.
+fn time_left(address: usize, deadline: &timespec) -> Duration {
+    thread_local! {
+        static LAST_WAIT: Cell<Option<(usize, Duration)>> = const { Cell::new(None) };
+    }
+    let wait = Some((address, duration(deadline)));
+    let is_repeat = LAST_WAIT.replace(wait) == wait;
+    let left = until(libc::CLOCK_MONOTONIC, deadline);
+    if is_repeat && left.is_zero() { Duration::from_millis(1) } else { left }
+}
+
 /// Waits for a futex in virtual time. Returns whether it has changed. Nothing reports a change, so
 /// this looks again after a millisecond, and less often as the wait gets longer.
 fn wait_for_change(word: &AtomicU32, expected: u32, limit: Duration) -> bool {
@@ -177,7 +190,7 @@ pub(crate) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Optio
         {
             let deadline = (deadline as *const timespec).as_ref()?;
             let word = AtomicU32::from_ptr(address as *mut u32);
-            if wait_for_change(word, expected as u32, until(libc::CLOCK_MONOTONIC, deadline)) {
+            if wait_for_change(word, expected as u32, time_left(address, deadline)) {
                 return Some(0);
             }
             libc::ETIMEDOUT
