@@ -107,6 +107,11 @@ impl Call {
                 "an in-process host can only start a thread that it joins before the next `await`. Run this \
                  code as a real process with `Program::function`"
             }
+            Call::Sleep if posix::is_inside() => {
+                "`thread::sleep` in async code would stop all hosts. Use `tokio::time::sleep`. If a library \
+                 sleeps, call it in `spawn_blocking`, or run this code as a real process with \
+                 `Program::function`"
+            }
             Call::Command => {
                 "there are no other programs. Make the function that starts them a parameter, and replace \
                  it in the test"

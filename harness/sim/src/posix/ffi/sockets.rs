@@ -72,6 +72,10 @@ overrides! {
         (is_simulated(fd) && is_inside()).then(|| fail(deny(Call::OtherDescriptor)))
     }
 
+    fn dup3(fd: c_int, to: c_int, flags: c_int) -> c_int {
+        (is_simulated(fd) && is_inside()).then(|| fail(deny(Call::OtherDescriptor)))
+    }
+
     fn getsockname(fd: c_int, start: *mut u8, length: *mut u32) -> c_int {
         if is_director() && !is_simulated(fd) {
             director::observe_name(fd);

@@ -207,7 +207,7 @@ impl Table {
         let own = SocketAddr::new(from, to.port());
         match self.listener(from, to) {
             None if has_listener(process, to) => Some(to),
-            None if to.is_ipv4() && self.listener(from, own).is_none() => {
+            None if self.listener(from, own).is_none() => {
                 if !has_listener(process, own) {
                     let hint = format!(
                         "nothing listens on {to}: each simulated host has its own loopback, and cannot reach \
@@ -215,7 +215,7 @@ impl Table {
                     );
                     with_system(|system| system.hint(hint));
                 }
-                Some(own)
+                to.is_ipv4().then_some(own)
             }
             wire => wire,
         }
