@@ -65,14 +65,15 @@ impl Sim {
         self.world.terminate(process);
         if runs_user_code && !process.is_alive() {
             let label = self.process_label(process.id);
-            let text =
-                format!("{label} is killed at once, because it does not await `Env::terminated`");
-            if self.state().signal_users.borrow().contains(&process.id) {
-                self.warn(format!(
-                    "{text}. `tokio::signal` receives `SIGTERM` only in a `Program::function`"
-                ));
-            } else {
+            let text = format!(
+                "{label} is killed at once, because it does not await `Env::terminated`. \
+                 `tokio::signal` receives `SIGTERM` only in a `Program::function`"
+            );
+            // tokio installs its handler only once, so later users of the signal are invisible.
+            if self.state().signal_users.borrow().is_empty() {
                 self.log_detail(text);
+            } else {
+                self.warn(text);
             }
         }
     }
