@@ -16,6 +16,7 @@ use pcap_file::pcapng::blocks::name_resolution::{Ipv4Record, NameResolutionBlock
 
 use crate::Sim;
 use crate::hosts::TEST_HOST;
+use crate::timeline::Length;
 
 const VARIABLE: &str = "ANATOMY_ARTIFACTS";
 const NAME_MAX: usize = 150;
@@ -27,7 +28,8 @@ pub(crate) fn requested_directory() -> Option<PathBuf> {
 
 impl Sim {
     /// Returns a line for the report. `replay` is the run's command, which has the name of the test.
-    pub(crate) fn write_artifacts(self, parent: &Path, replay: &str, timeline: &str) -> String {
+    pub(crate) fn write_artifacts(self, parent: &Path, replay: &str) -> String {
+        let timeline = self.render_timeline(&self.world.faults(), Length::Complete);
         let write = || -> Result<PathBuf, Box<dyn Error>> {
             let directory = create_new_directory(parent, replay)?;
             fs::write(

@@ -89,7 +89,7 @@ impl Builder {
             let mut transcript = Transcript::new(sim, replay.clone());
             if let Some(directory) = artifacts.filter(|_| sim.has_failed() || self.detail.is_replay)
             {
-                let line = sim.write_artifacts(&directory, &replay, &transcript.timeline);
+                let line = sim.write_artifacts(&directory, &replay);
                 transcript.timeline += &format!("\n{line}\n");
                 transcript.artifacts = Some(line);
             }

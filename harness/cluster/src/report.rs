@@ -8,7 +8,10 @@ use std::time::Duration;
 use harness_env::Lock;
 use harness_sim::{Digest, FaultId, FaultReport};
 
+use crate::timeline::Length;
 use crate::{Schedule, Sim};
+
+const LOGS_BEFORE_A_FAULT: usize = 3;
 
 /// A run that passed.
 ///
@@ -155,8 +158,13 @@ impl Transcript {
         let snapshot =
             entries.iter().filter(|it| !it.is_detail).map(|it| it.line(&faults)).collect();
 
-        let mut details = sim.render_timeline(&entries, &faults);
-        let logs = world.recent_logs();
+        let mut details = sim.render_timeline(&faults, Length::OneScreen);
+        let mut logs = world.recent_logs();
+        // Servers print banners as they start, which would fill the report.
+        let first_fault = state.messages.borrow().first_fault.unwrap_or_default();
+        let routine =
+            logs.iter().take_while(|event| event.at < first_fault && event.level == "INFO");
+        logs.drain(..routine.count().saturating_sub(LOGS_BEFORE_A_FAULT));
         if !logs.is_empty() {
             details += "\nlast log lines (set RUST_LOG for more):\n";
             details.extend(logs.iter().map(|event| format!("{event}\n")));

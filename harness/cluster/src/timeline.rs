@@ -1,5 +1,6 @@
 //! The timeline of a failure report: faults and notes, and the messages around them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::Write;
@@ -13,7 +14,6 @@ use harness_sim::io_events::{IoEvent, Operation};
 use harness_sim::posix::unsimulated;
 
 use crate::Sim;
-use crate::report::Entry;
 use crate::search::is_encrypted;
 
 const TITLE: &str = "faults and notes";
@@ -39,6 +39,13 @@ pub(crate) struct Messages {
     reads: BTreeMap<[SocketAddr; 2], Duration>,
     /// The number of messages before each fault of chaos.
     faults: Vec<usize>,
+    pub first_fault: Option<Duration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Length {
+    OneScreen,
+    Complete,
 }
 
 struct Message {
@@ -52,24 +59,48 @@ struct Message {
 }
 
 impl Messages {
-    pub fn mark_fault(&mut self) {
+    pub fn mark_fault(&mut self, at: Duration) {
         self.faults.push(self.dropped + self.recent.len());
+        self.first_fault.get_or_insert(at);
     }
 
     /// Returns the indices of the messages to show: mostly those after the last faults, then those
     /// before them, and then the last ones.
+    ///
+    /// Distances count within one pair of hosts, so that many queries do not hide the request that caused them.
     fn select(&self) -> Vec<usize> {
-        let count = self.recent.len();
         let faults =
             self.faults.iter().rev().take(3).filter_map(|fault| fault.checked_sub(self.dropped));
-        let distance = |index: &usize| {
-            let from_fault =
-                |fault: usize| index.checked_sub(fault).unwrap_or_else(|| 3 * (fault - index));
-            faults.clone().map(from_fault).fold(8 * (count - index), usize::min)
+        let mut conversations = BTreeMap::<_, Vec<usize>>::new();
+        for (index, message) in self.recent.iter().enumerate() {
+            let [from, to] = message.flow.map(|address| address.ip());
+            conversations.entry([from.min(to), from.max(to)]).or_default().push(index);
+        }
+        let mut ranked = Vec::new();
+        for indices in conversations.values() {
+            let faults =
+                faults.clone().map(|fault| indices.partition_point(|index| *index < fault));
+            for (position, &index) in indices.iter().enumerate() {
+                let from_fault = |fault: usize| {
+                    position.checked_sub(fault).unwrap_or_else(|| 3 * (fault - position))
+                };
+                let distance =
+                    faults.clone().map(from_fault).fold(8 * (indices.len() - position), usize::min);
+                ranked.push((distance, Reverse(index)));
+            }
+        }
+        ranked.sort_unstable();
+        let count = if self.faults.is_empty() { LAST_MESSAGES } else { SHOWN_MESSAGES };
+        let indices = ranked.into_iter().map(|(_, Reverse(index))| index);
+        // Most of the room goes to messages with text.
+        let is_telling = |(rank, index): &(usize, usize)| {
+            *rank < count / 4 || !readable_text(&self.recent[*index].head).is_empty()
         };
-        let mut indices = Vec::from_iter(0..count);
-        indices.sort_by_cached_key(distance);
-        indices.truncate(if self.faults.is_empty() { LAST_MESSAGES } else { SHOWN_MESSAGES });
+        let (telling, others) =
+            indices.take(4 * count).enumerate().partition::<Vec<_>, _>(is_telling);
+        let room = if telling.len() < count / 2 { count / 2 } else { telling.len().min(count) };
+        let mut indices =
+            Vec::from_iter(telling.into_iter().chain(others).take(room).map(|(_, index)| index));
         indices.sort_unstable();
         indices
     }
@@ -133,22 +164,31 @@ impl Sim {
         }
     }
 
-    pub(crate) fn render_timeline(self, entries: &[Entry], faults: &[FaultReport]) -> String {
+    pub(crate) fn render_timeline(self, faults: &[FaultReport], length: Length) -> String {
         let state = self.state();
         let messages = state.messages.borrow();
-        let omitted = entries.len().saturating_sub(SHOWN_ENTRIES);
+        let entries = state.entries.borrow();
+        let (omitted, selected) = match length {
+            Length::OneScreen => (entries.len().saturating_sub(SHOWN_ENTRIES), messages.select()),
+            Length::Complete => (0, Vec::from_iter(0..messages.recent.len())),
+        };
         let mut text = match omitted {
             0 => format!("{TITLE}:\n"),
             _ => format!("{TITLE} ({omitted} earlier ones omitted):\n"),
         };
-        let mut selected = messages.select().into_iter().peekable();
+        let mut selected = selected.into_iter().peekable();
         let mut next = None;
         for position in omitted..=entries.len() {
             while let Some(index) =
                 selected.next_if(|index| messages.recent[*index].entries <= position)
             {
                 let message = &messages.recent[index];
-                if let Some(skipped @ 1..) = next.map(|next| index - next) {
+                // An acknowledgement without text is not worth a line.
+                let skipped = messages.recent.range(next.unwrap_or(index)..index);
+                let mut texts = skipped.map(|message| readable_text(&message.head));
+                if let skipped @ 1.. = texts.len()
+                    && (skipped > 2 || texts.any(|text| !text.is_empty()))
+                {
                     text += &format!("{:12} ({skipped} more)\n", "");
                 }
                 next = Some(index + 1);

@@ -80,7 +80,7 @@ impl Victim {
         mut strength: impl FnMut(u64) -> u64,
     ) -> Undo {
         let sim = Sim { is_detail: true, ..sim };
-        sim.state().messages.borrow_mut().mark_fault();
+        sim.state().messages.borrow_mut().mark_fault(sim.elapsed());
         let network = self.network();
         let Victim { host, programs, .. } = self;
         let delay = Duration::from_millis(1 + strength(1000));

@@ -125,7 +125,9 @@ impl<'a> Planner<'a> {
     pub fn singles(&mut self, budget: usize) -> Plan {
         let (repeats, mut first) =
             self.singles.drain(..).partition::<Vec<_>, _>(|single| single.point.rank.is_repeat);
-        let plan = cheapest(&mut first, budget, self.durations);
+        sort_by_cost(&mut first);
+        include_each_action(&mut first, budget);
+        let plan = take(&mut first, budget, self.durations);
         self.singles = [first, repeats].concat();
         plan
     }
@@ -374,9 +376,31 @@ fn combination_penalty(action: Action) -> u32 {
     }
 }
 
-/// Removes the cheapest candidates, and returns their schedules.
+/// Gives up to a third of the budget, at its end, to the actions that would not get a run.
+fn include_each_action(sorted: &mut [Candidate<'_>], budget: usize) {
+    let mut earlier = Counter::default();
+    let mut end = budget;
+    for index in 0..sorted.len() {
+        let is_first = earlier.next(hash(sorted[index].choice.action)) == 0;
+        if is_first && index >= budget && end > budget - budget / 3 {
+            // The run that makes room must not be the only one of its own action.
+            let is_spare = |at: &usize| {
+                sorted[..*at].iter().any(|other| other.choice.action == sorted[*at].choice.action)
+            };
+            let Some(spare) = (0..end).rfind(is_spare) else { return };
+            sorted.swap(spare, index);
+            end = spare;
+        }
+    }
+}
+
 fn cheapest(candidates: &mut Vec<Candidate<'_>>, budget: usize, durations: Durations) -> Plan {
     sort_by_cost(candidates);
+    take(candidates, budget, durations)
+}
+
+/// Removes the first candidates, and returns their schedules.
+fn take(candidates: &mut Vec<Candidate<'_>>, budget: usize, durations: Durations) -> Plan {
     let mut plan =
         Plan { schedules: Vec::new(), origins: Vec::new(), candidates: candidates.len() };
     for Candidate { base, point, choice, cost, .. } in

@@ -111,6 +111,9 @@ impl Searcher<'_> {
         self.check_repeats(shown, &baseline, &self.executor.run_one(base, Detail::RESULT))?;
         self.outcome.summary.baseline = baseline.trace.counts;
         self.outcome.summary.ineffective = baseline.trace.allowances.clone();
+        let actions = baseline.trace.points.iter().flat_map(|point| &point.actions);
+        self.outcome.summary.untried_kinds =
+            actions.map(|action| format!("{:?}", action.kind())).collect();
 
         let has_points = !baseline.trace.points.is_empty();
         let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
@@ -250,6 +253,9 @@ impl Searcher<'_> {
         let Outcome { summary, warnings, .. } = &mut self.outcome;
         summary.runs += 1;
         summary.inconclusive += usize::from(trial.is_inconclusive);
+        for allowance in trial.trace.starts.iter().flatten().flat_map(|start| &start.allowances) {
+            summary.untried_kinds.remove(&allowance.kind);
+        }
         for start in trial.trace.starts.iter().flatten().filter(|start| start.has_effect) {
             self.has_injected = true;
             summary.ineffective.retain(|allowance| !start.allowances.contains(allowance));

@@ -24,6 +24,8 @@ pub struct Search {
     pub(super) random: usize,
     /// The kinds of each `chaos` call that have not had an effect in any run.
     pub(super) ineffective: BTreeSet<Allowance>,
+    /// The kinds that could have had an effect, but did not get a run.
+    pub(super) untried_kinds: BTreeSet<String>,
     pub(super) inconclusive: usize,
     pub(super) is_out_of_time: bool,
 }
@@ -79,6 +81,11 @@ impl Search {
             kinds.entry(target).or_default().push(kind.as_str());
         }
         for (target, kinds) in kinds {
+            let mark = |kind: &&str| match self.untried_kinds.contains(*kind) {
+                true => format!("{kind} (not tried)"),
+                false => kind.to_string(),
+            };
+            let kinds = Vec::from_iter(kinds.iter().map(mark));
             lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
         }
         if self.baseline.async_changes > 0 {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anatomy_cluster::{Chaos, Result, Sim, sim};
 use tokio::time::sleep;
 
-use crate::lines::{call, echo, retry, serve};
+use crate::lines::{call, call_without_timeout, echo, retry, serve};
 use crate::secs;
 
 #[test]
@@ -134,4 +134,46 @@ fn report_shows_the_messages_around_the_fault() {
         1.506s   bank -> test: paid 2
         1.507s end of the run
     "#);
+}
+
+#[test]
+fn each_kind_gets_a_run_or_is_marked_as_not_tried() {
+    let summary = |budget| {
+        let search = sim().budget(budget).search(async |sim| {
+            sim.host("a", echo);
+            sim.chaos("a", &[Chaos::Kill, Chaos::Latency, Chaos::SlowDisk]);
+            for request in ["get", "put", "list", "watch", "delete", "patch"] {
+                _ = call("a", request).await;
+            }
+            Ok(())
+        });
+        search.to_string().lines().last().unwrap().to_owned()
+    };
+    assert_eq!(summary(2), "  never had an effect on a: Latency (not tried), SlowDisk");
+    assert_eq!(summary(10), "  never had an effect on a: SlowDisk");
+}
+
+#[test]
+fn many_queries_do_not_hide_the_request_that_caused_them() {
+    let failure = sim().schedule("kill db after its 1st read from api, for 500ms").try_run(
+        async |sim| -> Result {
+            sim.host("db", echo);
+            sim.host("api", async |_| {
+                serve(async |request| {
+                    for _ in 0..40 {
+                        retry("db", "select").await;
+                    }
+                    request
+                })
+                .await
+            });
+            sim.chaos("db", &[Chaos::Kill]);
+            for request in ["first", "second", "third"] {
+                call_without_timeout("api", request).await?;
+            }
+            Err("the end")?
+        },
+    );
+    let report = failure.unwrap_err().to_string();
+    assert!(report.contains("test -> api: second") && report.lines().count() < 50, "{report}");
 }
