@@ -6,6 +6,7 @@ use std::sync::mpsc;
 use std::time::Instant;
 
 use anatomy_cluster::{Chaos, Result, Sim, sim};
+use libc::AT_FDCWD;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{block_in_place, spawn_blocking};
@@ -251,8 +252,29 @@ fn mount_paths_apply_to_c_calls_and_tempfile() {
             ])
         }
     }
+    fn create_in_volume() -> std::io::Result<usize> {
+        let mut file = *b"/test-volume/new/XXXXXX\0";
+        let mut directory = file;
+        let [created, moved] = [c"/test-volume/new/created", c"/test-volume/new/moved"];
+        std::fs::create_dir("/test-volume/new")?;
+        // SAFETY: the strings are valid, and each descriptor is closed once.
+        let results = unsafe {
+            [
+                libc::close(libc::mkstemp(file.as_mut_ptr().cast())),
+                libc::unlink(file.as_ptr().cast()),
+                libc::access(libc::mkdtemp(directory.as_mut_ptr().cast()), libc::F_OK),
+                libc::close(libc::creat(created.as_ptr(), 0o600)),
+                libc::renameat2(AT_FDCWD, created.as_ptr(), AT_FDCWD, moved.as_ptr(), 0),
+                libc::fchmodat(AT_FDCWD, moved.as_ptr(), 0o400, 0),
+                libc::statfs(moved.as_ptr(), &mut std::mem::zeroed()),
+            ]
+        };
+        assert_eq!(results, [0; 7]);
+        Ok(std::fs::read_dir("/test-volume/new")?.count())
+    }
     let run = sim().nodes(1).run(async |sim| {
         sim.image("db", async move |_| {
+            sim.note("created", create_in_volume());
             sim.note("async", use_volume());
             sim.note("job", spawn_blocking(use_volume).await?);
             pending().await
@@ -261,5 +283,6 @@ fn mount_paths_apply_to_c_calls_and_tempfile() {
         sleep(secs(10)).await;
         Ok(())
     });
+    assert_contains(&run, "created: Ok(2)");
     assert_contains(&run, "async: Ok([true, true, true, true])\njob: Ok([true, true, true, true])");
 }

@@ -1,9 +1,9 @@
 //! The further path functions that C libraries use, and renames that bypass the C library.
 
-use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::Once;
 
-use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW};
+use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, O_CREAT, O_TRUNC, O_WRONLY};
 
 use super::files::{Name, change, locate};
 use super::last_error;
@@ -16,6 +16,18 @@ overrides! {
 
     fn faccessat(directory: c_int, path: Name, mode: c_int, flags: c_int) -> c_int {
         Some(faccessat::real(directory, locate(path)?.as_ptr(), mode, flags))
+    }
+
+    fn readlinkat(directory: c_int, path: Name, to: usize, room: usize) -> isize {
+        Some(readlinkat::real(directory, locate(path)?.as_ptr(), to, room))
+    }
+
+    fn statfs(path: Name, to: usize) -> c_int {
+        Some(statfs::real(locate(path)?.as_ptr(), to))
+    }
+
+    fn statfs64(path: Name, to: usize) -> c_int {
+        Some(statfs::real(locate(path)?.as_ptr(), to))
     }
 
     fn statvfs(path: Name, to: usize) -> c_int {
@@ -99,6 +111,62 @@ overrides! {
     fn renameat(source: c_int, from: Name, target: c_int, to: Name) -> c_int {
         Some(rename(source, from, target, to, 0))
     }
+
+    fn fchmodat(directory: c_int, path: Name, mode: c_uint, flags: c_int) -> c_int {
+        change(path, |path| fchmodat::real(directory, path, mode, flags))
+    }
+
+    fn chown(path: Name, user: c_uint, group: c_uint) -> c_int {
+        change(path, |path| chown::real(path, user, group))
+    }
+
+    fn creat(path: Name, mode: c_uint) -> c_int {
+        Some(libc::open(path, O_WRONLY | O_CREAT | O_TRUNC, mode))
+    }
+
+    fn creat64(path: Name, mode: c_uint) -> c_int {
+        Some(creat(path, mode))
+    }
+
+    fn mkstemp(template: *mut c_char) -> c_int {
+        fill_template(template, |template| mkstemp::real(template))
+    }
+
+    fn mkstemp64(template: *mut c_char) -> c_int {
+        Some(mkstemp(template))
+    }
+
+    fn mkdtemp(template: *mut c_char) -> *mut c_char {
+        let created = fill_template(template, |template| mkdtemp::real(template))?;
+        Some(if created.is_null() { created } else { template })
+    }
+}
+
+/// Before release 2.28, glibc has no symbol with this name.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn renameat2(
+    source: c_int,
+    from: Name,
+    target: c_int,
+    to: Name,
+    flags: c_uint,
+) -> c_int {
+    rename(source, from, target, to, flags)
+}
+
+/// Calls `create` with the real path behind a template, and copies the chosen name back.
+unsafe fn fill_template<T>(
+    template: *mut c_char,
+    create: impl FnOnce(*mut c_char) -> T,
+) -> Option<T> {
+    const ENDING: &[u8] = b"XXXXXX\0";
+    let own = CStr::from_ptr(template).to_bytes_with_nul();
+    let own_start = own.strip_suffix(ENDING)?.len();
+    let mut real = locate(template)?.to_bytes_with_nul().to_vec();
+    let real_start = real.strip_suffix(ENDING)?.len();
+    let result = create(real.as_mut_ptr().cast());
+    template.add(own_start).copy_from(real[real_start..].as_ptr().cast(), ENDING.len());
+    Some(result)
 }
 
 unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
