@@ -197,3 +197,13 @@ fn own_resolver_gets_a_response() {
     }
     assert_eq!(output_of(app), "answers: 1\n");
 }
+
+#[test]
+fn temporary_file_is_persisted() {
+    require!();
+    fn app() {
+        tempfile::NamedTempFile::new_in(".").unwrap().persist("state").unwrap();
+        println!("{}", Path::new("state").exists());
+    }
+    assert_eq!(output_of(app), "true\n");
+}

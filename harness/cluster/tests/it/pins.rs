@@ -148,3 +148,47 @@ fn new_kill_waits_for_the_next_await() {
         assert_eq!(run.warnings(), [""; 0]);
     }
 }
+
+/// The server appends before it responds, so a kill in between makes the retry append again.
+#[test]
+fn reported_kill_replays_without_an_io_error() {
+    let test = async |sim: Sim| {
+        sim.host("db", async move |_| {
+            let listener = TcpListener::bind("0.0.0.0:80").await?;
+            loop {
+                let (mut stream, _) = listener.accept().await?;
+                let line = read_line(&mut stream).await?;
+                let path = sim.dir("db").join("log");
+                fs::write(&path, fs::read_to_string(&path).unwrap_or_default() + &line)?;
+                sleep(millis(1)).await;
+                stream.write_all(b"stored\n").await?;
+            }
+        });
+        sleep(millis(10)).await;
+        sim.chaos("db", &[Chaos::Kill]);
+        retry("db", "1").await;
+        Ok(fs::read_to_string(sim.dir("db").join("log"))?)
+    };
+    let search = sim().budget(40).try_search(async |sim| {
+        assert!(test(sim).await? == "1", "appended twice");
+        Ok(())
+    });
+    let failure = search.unwrap_err();
+    assert_contains(&failure.message, "appended twice");
+    let run = sim().schedule(&failure.schedule().to_string()).run(test);
+    assert_eq!(run.value, "11");
+    assert_eq!(run.warnings(), [""; 0]);
+}
+
+#[test]
+fn pin_leaves_out_a_word_that_the_seed_chooses() {
+    let test = async |sim: Sim| {
+        sim.host("bank", echo);
+        sleep(millis(10)).await;
+        sim.chaos("bank", &[Chaos::LostReply]);
+        let customer = ["alice", "bob"][sim.seed() as usize % 2];
+        Ok(call("bank", &format!("charge {customer}")).await?)
+    };
+    let pin = sim().try_search(test).unwrap_err().schedule().to_string();
+    assert_contains(pin, " containing charge, for ");
+}

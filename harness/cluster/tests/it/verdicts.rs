@@ -46,8 +46,8 @@ fn killed_host_does_not_run_its_error_handler() {
 }
 
 #[test]
-fn host_that_is_killed_at_a_read_does_not_poison_a_shared_lock() {
-    sim().budget(30).search(async |sim| {
+fn host_that_is_stopped_at_a_socket_call_does_not_poison_a_shared_lock() {
+    sim().budget(80).search(async |sim| {
         let stored = Arc::new(Mutex::new(0));
         let shared = stored.clone();
         sim.host("db", async move |_| {
@@ -61,9 +61,10 @@ fn host_that_is_killed_at_a_read_does_not_poison_a_shared_lock() {
                     *count += 1;
                 }
                 _ = stream.write_all(b"stored\n").await;
+                fs::remove_file(sim.dir("db").join("log")).unwrap();
             }
         });
-        sim.chaos("db", &[Chaos::Kill, Chaos::PowerLoss]);
+        sim.chaos("db", &[Chaos::Kill, Chaos::PowerLoss, Chaos::Terminate]);
         retry("db", "put").await;
         assert!(*stored.lock().unwrap() > 0);
         Ok(())
