@@ -1,7 +1,6 @@
 //! A search does not blame correct code, and claims only what it has tested.
 
 use std::cell::Cell;
-use std::collections::HashSet;
 use std::fs::{self, File};
 use std::future::pending;
 use std::io::{BufWriter, Write};
@@ -242,8 +241,9 @@ fn schedule_can_lose_all_unsynced_writes() {
 
 /// The second process has another `HashSet` order.
 #[test]
+#[expect(clippy::disallowed_types, reason = "the order has to be random")]
 fn search_runs_the_case_that_it_was_given() {
-    for case in HashSet::<u32>::from_iter(0..8) {
+    for case in std::collections::HashSet::<u32>::from_iter(0..8) {
         let search = sim().try_search(async |_| Err::<(), _>(format!("<{case}>").into()));
         assert_contains(search.unwrap_err().message, &format!("<{case}>"));
     }
