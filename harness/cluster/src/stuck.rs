@@ -76,6 +76,12 @@ impl Sim {
                 self.describe_peers(&unit.process()).map(|it| format!(", and connected to {it}")),
             );
         }
+        if let Some(host) = &*state.powered_off.borrow() {
+            text += &format!(
+                "\n  {host} has lost power, which does not close its connections: a peer that only waits for \
+                 a reply needs a timeout or TCP keepalive"
+            );
+        }
         text
     }
 

@@ -111,3 +111,9 @@ fn missing_user_namespaces_name_the_remedy() {
 fn file_outside_of_the_disk_is_refused() {
     _ = shell("true").file("../etc/passwd", "");
 }
+
+#[test]
+fn abort_is_reported_as_such() {
+    require!();
+    assert_contains(message(Program::function(|| -> () { std::process::abort() })), "SIGABRT");
+}

@@ -122,6 +122,7 @@ impl Sim {
         hosts.retain(|host| self.world.has_power(host));
         let state = self.state();
         for host in &hosts {
+            state.powered_off.replace(Some(host.clone()));
             if state.config.schedule.as_ref().is_some_and(|schedule| schedule.loses_all_writes) {
                 self.world.power_off_without_tearing(host);
             } else {

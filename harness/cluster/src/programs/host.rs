@@ -41,7 +41,7 @@ impl Start {
         let is_private = self.listening.iter().all(|address| address.ip().is_loopback());
         let problem = match self.port {
             _ if self.listening.is_empty() => {
-                "it listens on no TCP port. If it is not a server, do not await `sim.program`"
+                "it listens on no TCP port, and has not exited. If it is meant to do neither, do not await `sim.program`"
                     .to_owned()
             }
             Some(port) if self.listening.iter().all(|address| address.port() != port) => {

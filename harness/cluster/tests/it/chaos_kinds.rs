@@ -4,11 +4,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use anatomy_cluster::{Builder, Chaos, Open, Result, Sim, sim};
+use futures_util::FutureExt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 use tokio::time::{Instant, sleep};
 
-use crate::lines::{call, echo, read_line};
+use crate::lines::{call, call_without_timeout, echo, read_line, retry, serve};
 use crate::{millis, secs};
 
 /// Checks that `search` and `sweep` both cause the failure, and that the schedule of the search replays it.
@@ -251,4 +252,24 @@ fn kinds_that_cannot_affect_their_target_cost_no_runs() {
         Chaos::SlowDisk,
     ];
     assert_eq!(singles(with_idle_kinds), singles(&[Chaos::Kill]));
+}
+
+#[test]
+fn wait_on_a_connection_that_a_power_loss_left_open_is_explained() {
+    let pinned = sim().schedule("power off db after its 1st read from test, for 500ms");
+    let test = async |sim: Sim, has_timeout: bool| {
+        sim.host("db", async |_| serve(async |line| sleep(secs(1)).map(|()| line).await).await);
+        sim.chaos("db", &[Chaos::PowerLoss]);
+        Ok(if has_timeout {
+            retry("db", "get").await
+        } else {
+            call_without_timeout("db", "get").await?
+        })
+    };
+    let message = pinned.try_run(async |sim| test(sim, false).await).unwrap_err().message;
+    assert!(
+        message.contains("db has lost power, which does not close its connections"),
+        "{message}"
+    );
+    pinned.run(async |sim| test(sim, true).await);
 }

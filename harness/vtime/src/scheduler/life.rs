@@ -205,7 +205,7 @@ impl Scheduler {
         let thread = &self.threads[index];
         if thread.pid == self.first
             && self.process(index).number == 1
-            && STOP_REQUESTS.contains(&signal)
+            && (STOP_REQUESTS.contains(&signal) || signal == libc::SIGABRT)
             && let Some(status) = thread.task.status()
         {
             let sender = thread.tracee().signal_sender();

@@ -51,10 +51,13 @@ impl Signals {
         self.addressee = Some(tid);
     }
 
-    /// Records that process 1 is about to receive one of the [`STOP_REQUESTS`].
+    /// Records that process 1 is about to receive one of the [`STOP_REQUESTS`], or `SIGABRT`.
     pub fn note_stop_request(&mut self, signal: i32, status: Status, sender: i32, now: Duration) {
         self.handled |= status.caught & bit(signal);
-        if sender == 1 && self.handled & !(status.caught | status.ignored) & bit(signal) != 0 {
+        // An abort that follows a re-raised request is only its last resort.
+        let abort = if self.reraised(now).is_none() { bit(libc::SIGABRT) } else { 0 };
+        let fatal = self.handled & !bit(libc::SIGABRT) | abort;
+        if sender == 1 && fatal & !(status.caught | status.ignored) & bit(signal) != 0 {
             self.reraised = Some((signal, now));
         }
     }
