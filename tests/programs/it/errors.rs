@@ -6,7 +6,10 @@ use crate::{assert_contains, rerun, secs, shell};
 
 fn message(program: impl Into<Program>) -> String {
     let program = program.into();
-    let test = async |sim: Sim| Ok(sim.program("db", &program).await);
+    let test = async |sim: Sim| {
+        sim.program("db", &program).await;
+        Ok(())
+    };
     sim().cpu_limit(secs(1)).try_run(test).unwrap_err().message
 }
 

@@ -72,13 +72,17 @@ fn search_finds_a_missing_sync_under_std_fs() {
         sim.chaos("counter", &[Chaos::PowerLoss]);
         let first = sim.eventually(secs(120), next).await?;
         let second = sim.eventually(secs(120), next).await?;
-        Ok(assert!(second > first, "{first} was issued twice"))
+        assert!(second > first, "{first} was issued twice");
+        Ok(())
     });
     assert_contains(search.unwrap_err().message, "issued twice");
 }
 
 fn failure_of(program: Program) -> String {
-    let test = async |sim: Sim| Ok(sim.program("worker", &program).await);
+    let test = async |sim: Sim| {
+        sim.program("worker", &program).await;
+        Ok(())
+    };
     sim().try_run(test).unwrap_err().message
 }
 

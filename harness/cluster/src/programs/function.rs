@@ -138,7 +138,9 @@ unsafe extern "C" fn enter(argc: c_int, argv: *const *const c_char, envp: *const
 }
 
 fn report_panic(info: &PanicHookInfo<'_>) {
-    let text = info.payload_as_str().unwrap_or("panicked");
+    let payload = info.payload();
+    let owned = payload.downcast_ref::<String>().map(String::as_str);
+    let text = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or("panicked");
     let mut message = String::from_iter(text.chars().take(MESSAGE_MAX));
     if let Some(location) = info.location() {
         message += &format!(" ({location})");

@@ -21,13 +21,14 @@ pub(super) fn shrink(
     task: &Task,
     mut best: Failing,
     is_wanted: &(dyn Fn(&Trial) -> bool + Sync),
+    has_time: &(dyn Fn() -> bool + Sync),
 ) -> Failing {
     let mut passed = vec![task.baseline.clone()];
     loop {
         let mut candidates = simplifications(&best, task);
         candidates.dedup();
         candidates.retain(|candidate| *candidate != best.schedule && !passed.contains(candidate));
-        let mut trials = executor.run_until(&candidates, Detail::RESULT, is_wanted, &|| true);
+        let mut trials = executor.run_until(&candidates, Detail::RESULT, is_wanted, has_time);
         let Some(trial) = trials.pop().filter(is_wanted) else { return best };
         passed.extend(candidates.drain(..trials.len()));
         best = Failing { schedule: candidates.swap_remove(0), trial };

@@ -174,7 +174,7 @@ impl Searcher<'_> {
             let may_start = || {
                 let run = started.fetch_add(1, Ordering::Relaxed) + 1;
                 (self.executor.show_status)(format!("run {run} of {}", self.task.budget));
-                self.deadline.is_none_or(|deadline| real_time() < deadline)
+                self.has_time()
             };
             let trials = self.executor.run_until(
                 rest,
@@ -196,6 +196,10 @@ impl Searcher<'_> {
         Continue(traces)
     }
 
+    fn has_time(&self) -> bool {
+        self.deadline.is_none_or(|deadline| real_time() < deadline)
+    }
+
     fn is_new_failure(&self, trial: &Trial) -> bool {
         trial.symptom().is_some_and(|symptom| !self.symptoms.contains(&symptom))
     }
@@ -211,7 +215,8 @@ impl Searcher<'_> {
             true => trial.symptom() == symptom,
             false => trial.symptom().is_some(),
         };
-        let minimal = shrink(executor, task, failing, &is_wanted);
+        let minimal = shrink(executor, task, failing, &is_wanted, &|| self.has_time());
+        let kind = if self.has_time() { Kind::Found { run } } else { Kind::NotShrunk { run } };
         let mut schedule = minimal.to_pin(executor, task);
         let mut again = executor.run_one(&schedule, Detail::REPORT);
         if !is_wanted(&again) && schedule != minimal.schedule {
@@ -220,7 +225,7 @@ impl Searcher<'_> {
         }
         self.check_repeats(&schedule, &minimal.trial, &again)?;
         self.symptoms.extend(symptom);
-        let end = self.report(Kind::Found { run }, &schedule, again);
+        let end = self.report(kind, &schedule, again);
         if task.keeps_going { Continue(()) } else { end }
     }
 

@@ -120,6 +120,10 @@ pub(super) enum Kind {
     Found {
         run: usize,
     },
+    /// Like `Found`, but time ran out before the schedule was known to be minimal.
+    NotShrunk {
+        run: usize,
+    },
     Pinned,
     /// The search cannot say anything about this test.
     Unusable,
@@ -130,13 +134,15 @@ impl Finding {
         let Finding { kind, schedule, mut message, timeline } = self;
         let items = schedule.items().join("\n  ");
         let mut sections = Vec::new();
-        let mut pin = String::new();
         match kind {
             Kind::Baseline => {
                 message.insert_str(0, "the baseline fails without any injected fault: ")
             }
             Kind::Pinned => sections.push(format!("schedule:\n  {items}\n")),
             Kind::Unusable => {}
+            Kind::NotShrunk { run } => sections.push(format!(
+                "schedule (found in run {run}; `real_time_limit` stopped the shrinking):\n  {items}\n"
+            )),
             Kind::Found { run } => {
                 let (count, note) = match schedule.fault_count() {
                     0 => ("no faults".to_owned(), ""),
@@ -149,10 +155,15 @@ impl Finding {
                 sections.push(format!(
                     "minimal schedule ({count}, found in run {run}):\n  {items}\n{note}"
                 ));
-                pin = format!("pin with: .schedule({:?})\n", schedule.one_line());
             }
         }
-        sections.extend(Some(timeline).filter(|it| !it.is_empty()));
+        let pin = match kind {
+            Kind::Found { .. } | Kind::NotShrunk { .. } => {
+                format!("pin with: .schedule({:?})\n", schedule.one_line())
+            }
+            _ => String::new(),
+        };
+        sections.extend(Some(timeline).filter(|text| !text.is_empty()));
         sections.push(format!("{pin}replay with: {}", replay.command(&schedule)));
         let seed = schedule.seed.unwrap_or(default_seed);
         Failure {
@@ -163,4 +174,17 @@ impl Finding {
             others: Vec::new(),
         }
     }
+}
+
+#[test]
+fn schedule_is_not_called_minimal_if_time_ran_out() {
+    let finding = Finding {
+        kind: Kind::NotShrunk { run: 7 },
+        schedule: "kill a at the start of chaos, for 1s".parse().unwrap(),
+        message: "lost".to_owned(),
+        timeline: String::new(),
+    };
+    let report = finding.into_failure(0, &Replay::new()).to_string();
+    assert!(report.contains("stopped the shrinking") && report.contains("pin with"), "{report}");
+    assert!(!report.contains("minimal schedule"), "{report}");
 }

@@ -136,7 +136,7 @@ impl Root {
         }
         // This counter marks a virtual machine that can be cloned. aws-lc then takes its entropy from `getrandom`.
         // Otherwise it measures the jitter of `rdtsc`, and aborts because there is none.
-        self.store.write(&devices.join("sysgenid"), "\0\0\0\0", 0o444)?;
+        self.store.write(devices.join("sysgenid"), "\0\0\0\0", 0o444)?;
         self.mount(&devices, Path::new("/dev"), false)?;
         // A device on a read-only mount can be written, but it keeps its mode and its times.
         let devices = DEVICES.map(|name| (Kind::ReadOnly, Path::new("/dev").join(name)));
