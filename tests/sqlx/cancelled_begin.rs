@@ -12,7 +12,7 @@ const PATIENCE: Duration = Duration::from_secs(300);
 /// Defines the same test for a release of sqlx. Nothing in it aims at the `BEGIN`.
 macro_rules! acknowledged_rows_are_stored {
     ($name:ident, $sqlx:ident) => {
-        async fn $name(sim: Sim) -> Result {
+        async fn $name(sim: Sim, kinds: &[Chaos]) -> Result {
             use $sqlx::postgres::{PgConnection, PgPoolOptions};
             use $sqlx::{Connection, query, query_scalar};
 
@@ -20,7 +20,7 @@ macro_rules! acknowledged_rows_are_stored {
             let url = postgres.url("db");
             sim.program("db", postgres).await;
             let pool = PgPoolOptions::new().max_connections(1).connect(&url).await?;
-            sim.chaos("db", Chaos::ANY);
+            sim.chaos("db", kinds);
 
             let in_transaction = async {
                 let mut transaction = pool.begin().await?;
@@ -45,15 +45,29 @@ macro_rules! acknowledged_rows_are_stored {
 acknowledged_rows_are_stored!(with_old_release, sqlx_old);
 acknowledged_rows_are_stored!(with_fixed_release, sqlx);
 
+/// A power loss shows another bug, which both releases have.
+fn other_kinds() -> Vec<Chaos> {
+    Chaos::ANY.iter().copied().filter(|kind| *kind != Chaos::PowerLoss).collect()
+}
+
 #[test]
 fn search_finds_the_bug_in_0_8_6_and_its_schedule_passes_in_0_9_1() {
-    let failure = sim().try_search(with_old_release).unwrap_err();
-    println!("{failure}");
+    let failure =
+        sim().try_search(async |sim| with_old_release(sim, &other_kinds()).await).unwrap_err();
     assert!(failure.message.contains("an acknowledged row is missing"), "{failure}");
-    sim().schedule(&failure.schedule().to_string()).search(with_fixed_release);
+    let pinned = sim().schedule(&failure.schedule().to_string());
+    pinned.search(async |sim| with_fixed_release(sim, &other_kinds()).await);
 }
 
 #[test]
 fn search_passes_0_9_1() {
-    sim().search(with_fixed_release);
+    sim().search(async |sim| with_fixed_release(sim, &other_kinds()).await);
+}
+
+/// The pool pings a returned connection without a timeout, and sqlx does not turn on TCP keepalive.
+#[test]
+fn power_loss_takes_a_connection_from_the_pool_forever() {
+    let search = sim().try_search(async |sim| with_fixed_release(sim, &[Chaos::PowerLoss]).await);
+    let failure = search.unwrap_err();
+    assert!(failure.message.contains("pool timed out"), "{failure}");
 }

@@ -76,13 +76,18 @@ impl Sim {
                 self.describe_peers(&unit.process()).map(|it| format!(", and connected to {it}")),
             );
         }
-        if let Some(host) = &*state.powered_off.borrow() {
-            text += &format!(
-                "\n  {host} has lost power, which does not close its connections: a peer that only waits for \
-                 a reply needs a timeout or TCP keepalive"
-            );
-        }
+        self.hint_at_power_loss();
         text
+    }
+
+    /// Names the most common cause of a wait that never ends.
+    pub(crate) fn hint_at_power_loss(self) {
+        if let Some(host) = self.state().powered_off.take() {
+            self.hint(format!(
+                "the power loss of {host} has not closed its connections: a peer that only waits for a reply \
+                 needs a timeout or TCP keepalive"
+            ));
+        }
     }
 
     fn describe_peers(self, process: &harness_sim::Process) -> Option<String> {

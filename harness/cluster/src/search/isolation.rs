@@ -77,7 +77,13 @@ pub(super) fn search(
         (None, _) => Err("it is not on the thread of a `#[test]`".to_owned()),
         (Some(_), Some(directory)) => Ok(work(&directory, &identity, || {
             warm_up();
-            let show_status = &|text| _ = fs::write(directory.join(STATUS), text);
+            // Each status replaces the last one at once, so that the reader never sees an empty file.
+            let draft = Lock::new(directory.join(STATUS).with_extension("new"));
+            let show_status = &|text| {
+                let draft = draft.lock();
+                _ = fs::write(&*draft, text)
+                    .and_then(|()| fs::rename(&*draft, directory.join(STATUS)));
+            };
             stages::search(task, &Executor { run, directory: Some(&directory), show_status })
         })),
         // A debugger would not follow the run into another process.

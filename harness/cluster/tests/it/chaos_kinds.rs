@@ -266,10 +266,11 @@ fn wait_on_a_connection_that_a_power_loss_left_open_is_explained() {
             call_without_timeout("db", "get").await?
         })
     };
-    let message = pinned.try_run(async |sim| test(sim, false).await).unwrap_err().message;
-    assert!(
-        message.contains("db has lost power, which does not close its connections"),
-        "{message}"
-    );
+    let message = pinned.try_run(async |sim| test(sim, false).await).unwrap_err().to_string();
+    let retried =
+        pinned.try_run(async |sim| sim.eventually(secs(99), async || test(sim, false).await).await);
+    for report in [message, retried.unwrap_err().to_string()] {
+        assert!(report.contains("the power loss of db has not closed its connections"), "{report}");
+    }
     pinned.run(async |sim| test(sim, true).await);
 }
