@@ -51,7 +51,7 @@ impl Script {
         let compact = |line: &str| line.split_whitespace().collect::<String>().to_ascii_lowercase();
         let is_down =
             |line: &str| DOWN_MARKERS.iter().any(|marker| compact(line).starts_with(marker));
-        let lines = text.trim_start_matches('\u{feff}').split_inclusive('\n');
+        let lines = text.trim_start_matches('\u{feff}').split_inclusive(['\n', '\r']);
         let text: String = lines.take_while(|line| !is_down(line)).collect();
         let compacted = compact(&text);
         let is_transaction = !NO_TRANSACTION.iter().any(|marker| compacted.contains(marker));
@@ -117,6 +117,7 @@ mod tests {
                 Script::migration(String::new(), &format!("\u{feff}up;\r\n{down}\r\ndown;"));
             assert_eq!((script.text.as_str(), script.is_transaction), ("up;\r\n", true));
         }
+        assert_eq!(Script::migration(String::new(), "up;\r-- migrate:down\rdown;").text, "up;\r");
         for text in [
             "-- no-transaction\nvacuum;",
             "-- +goose NO TRANSACTION",
