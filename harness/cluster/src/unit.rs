@@ -82,7 +82,7 @@ impl Pod {
 pub(crate) struct Mount {
     pub path: PathBuf,
     pub real: PathBuf,
-    /// The volume's directory, relative to that of the run.
+    /// The volume's directory, relative to the run's directory.
     pub volume: PathBuf,
     pub sub_path: PathBuf,
     pub is_read_only: bool,

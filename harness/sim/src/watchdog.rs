@@ -53,7 +53,7 @@ struct Progress {
     running: AtomicUsize,
     is_exempt: AtomicBool,
     has_stopped_job: AtomicBool,
-    /// The run's thread, or that of the job whose turn it is.
+    /// The thread that is running: the run's own, or a job's.
     thread: AtomicU64,
     processes: Lock<Vec<Identity>>,
 }

@@ -114,7 +114,7 @@ impl NodeEngine {
         })
     }
 
-    /// Returns a volume's directory, relative to that of the run.
+    /// Returns a volume's directory, relative to the run's directory.
     fn directory(&self, pod: &str, volume: &Volume) -> PathBuf {
         // Escaping keeps a path from a manifest inside the run's directory.
         let escape = |name: &str| name.replace('%', "%25").replace('/', "%2F").replace('.', "%2E");

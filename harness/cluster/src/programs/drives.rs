@@ -1,7 +1,7 @@
 //! The disks of a run's programs, and what a power loss does to them.
 //!
-//! Each disk takes the place of a subdirectory of the run: that of a host, or of a volume. So the
-//! test and the kubelet keep using ordinary paths.
+//! Each disk replaces a host's or a volume's directory, so the test and the kubelet keep using
+//! ordinary paths.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,7 @@ pub(super) struct Drive {
     host: RefCell<String>,
     /// The hashes of what programs have added to it.
     contents: RefCell<BTreeSet<u64>>,
-    /// The root file systems of a host's programs. They survive a restart, unlike those of pods.
+    /// The root file systems of a host's programs. They survive a restart. A pod gets a new one.
     pub roots: RefCell<Vec<Arc<Root>>>,
 }
 

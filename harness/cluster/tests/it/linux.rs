@@ -370,6 +370,7 @@ same_in_a_job! {
     fn closed_listener_resets_its_queue() {
         let listener = std::net::TcpListener::bind(ANY_PORT)?;
         let mut client = std::net::TcpStream::connect(listener.local_addr()?)?;
+        // Lets the handshake finish in virtual time. Linux's loopback does that during the call.
         std::thread::sleep(millis(20));
         drop(listener);
         client.read(&mut [0])
@@ -379,6 +380,7 @@ same_in_a_job! {
         let (mut a, _) = blocking_pair()?;
         let end = a.read(&mut [0])?;
         let first = a.write(b"x")?;
+        // Lets the reset arrive in virtual time. Linux's loopback delivers it during the write.
         std::thread::sleep(millis(20));
         Ok((end, first, a.write(b"x").map_err(|error| error.kind())))
     }

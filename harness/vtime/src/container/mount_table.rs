@@ -15,7 +15,7 @@ const SYSTEM: [Entry; 6] = [
     Entry::system("/dev/pts", "devpts", "rw"),
     Entry::system("/dev/shm", "tmpfs", "rw"),
     Entry::system("/sys", "sysfs", "ro"),
-    // It has to agree with the generated `cgroup` of a process, which is that of version 2.
+    // Each process's generated `cgroup` file describes version 2, so this mount must too.
     Entry::system("/sys/fs/cgroup", "cgroup2", "ro"),
 ];
 const FIRST_ID: usize = 100;

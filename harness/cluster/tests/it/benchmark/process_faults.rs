@@ -95,7 +95,7 @@ async fn query(table: &dyn File, request: &str, version: Version) -> bool {
     (version == Faulty || written.is_ok()) && table.sync().await.is_ok()
 }
 
-/// The faulty database checks the result of `sync`, but not that of the write before it.
+/// The faulty database checks the result of `sync`, but ignores an error from the write before it.
 pub async fn write_error_ignored(sim: Sim, version: Version) -> Result {
     const ROWS: u64 = 12;
     sim.host("db", async move |env| {

@@ -182,7 +182,7 @@ pub(crate) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Optio
     let [address, operation, expected, deadline, ..] = arguments;
     let error = match number {
         _ if role() == Role::Outside => return None,
-        // std turns a timeout, such as that of a `Condvar` or of tokio's pool, into a deadline on the
+        // std turns a timeout, for example on a `Condvar` or in tokio's pool, into a deadline on the
         // virtual clock, which means nothing to the kernel.
         libc::SYS_futex
             if role() == Role::Job
