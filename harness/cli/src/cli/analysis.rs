@@ -69,11 +69,11 @@ pub fn run<T: Serialize, E: Into<CliError>>(
     output::print_message(&cost(&runs.stats(), clock.seconds()));
     let stored = Stored { result, inconclusive_runs: runs.inconclusive_runs() };
     let json = json(&format.stamp(&stored))?;
-    let saved = save(&folder(args), file, &json)?;
+    let saved = output::defer(save(&folder(args), file, &json));
     args.json.print(&json, || {
         render(&stored.result) + &terminal::inconclusive_runs(&stored.inconclusive_runs)
     })?;
-    if !args.json.is_printed() {
+    if let Some(saved) = saved.filter(|_| !args.json.is_printed()) {
         let saved = escape::terminal(&saved.to_string_lossy());
         output::print_message(&format!("written to {saved}\n"));
     }

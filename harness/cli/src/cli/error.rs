@@ -21,25 +21,6 @@ pub enum CliError {
     Failed(String),
 }
 
-/// Errors that must not keep a command from printing its result, such as a full disk for one of its files.
-#[derive(Default)]
-pub struct Deferred(Vec<CliError>);
-
-impl Deferred {
-    /// Runs a command, and then reports its errors. The last one decides the exit status.
-    pub fn around(command: impl FnOnce(&mut Self) -> Result<u8, CliError>) -> Result<u8, CliError> {
-        let mut deferred = Deferred::default();
-        let result =
-            command(&mut deferred).and_then(|status| deferred.0.pop().map_or(Ok(status), Err));
-        deferred.0.iter().for_each(CliError::print);
-        result
-    }
-
-    pub fn note(&mut self, result: Result<(), CliError>) {
-        self.0.extend(result.err());
-    }
-}
-
 /// A rejected question is wrong usage, and lost workers are not.
 impl From<Failure> for CliError {
     fn from(failure: Failure) -> Self {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::args::JsonArgs;
 use super::error::CliError;
-use super::{analysis, output, recorded_run, request};
+use super::{analysis, output, recorded_run};
 use harness_scenario::Format;
 
 /// The results that no command reads back.
@@ -33,8 +33,10 @@ impl JsonArgs {
         if !self.is_printed() {
             output::print_result(&usual());
         }
-        let Some(path) = &self.path else { return Ok(()) };
-        output::write(path, json.as_bytes()).map_err(|it| request::unwritable("--json", path, &it))
+        if let Some(path) = &self.path {
+            output::save("--json", path, json.as_bytes());
+        }
+        Ok(())
     }
 
     /// As [`JsonArgs::print`], for an object that has no format of its own.

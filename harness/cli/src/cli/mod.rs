@@ -62,20 +62,14 @@ fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> Ex
     }
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
-    let status = match dispatch(arguments, runner, engine) {
-        Ok(code) => ExitCode::from(code),
-        Err(error) => {
-            error.print();
-            if error.code() != 0 && words.get(1).is_some_and(|it| it == "test") {
-                test::junit::replace_earlier(&words, &error.text());
-            }
-            ExitCode::from(error.code())
+    let status = dispatch(arguments, runner, engine).unwrap_or_else(|error| {
+        error.print();
+        if error.code() != 0 && words.get(1).is_some_and(|word| word == "test") {
+            test::junit::replace_earlier(&words, &error.text());
         }
-    };
-    let Some(error) = output::stdout_error() else { return status };
-    let error = CliError::Usage(format!("cannot write to standard output: {error}"));
-    error.print();
-    ExitCode::from(error.code())
+        error.code()
+    });
+    ExitCode::from(status.max(output::report_deferred()))
 }
 
 /// Whether the first argument is missing, or is a scenario or an option of the default command.

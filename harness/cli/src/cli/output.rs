@@ -1,38 +1,56 @@
 //! Writes results, messages and progress bars.
 //!
-//! Styles are removed if the stream is not a terminal or `NO_COLOR` is set. A failed write to
-//! standard output is reported when the command ends, so that it still saves its files. A closed
-//! pipe is not an error: `anatomy list | head` succeeds.
+//! Styles are removed if the stream is not a terminal or `NO_COLOR` is set. A failed write is
+//! reported when the command ends, so that it still prints its result and saves its other files.
+//! A closed pipe is not an error: `anatomy list | head` succeeds.
 
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, Once};
 use std::time::Duration;
 
+use harness_env::Lock;
 use harness_scenario::escape;
 use indicatif::{ProgressBar, ProgressStyle};
+
+use super::error::CliError;
+use super::request;
 
 /// Seconds between two lines of progress if standard error is not a terminal.
 pub const LINE_INTERVAL: f64 = 60.0;
 
-/// The first failed write to standard output.
-static STDOUT_ERROR: OnceLock<std::io::Error> = OnceLock::new();
+/// The errors to report when the command ends.
+static DEFERRED: LazyLock<Lock<Vec<CliError>>> = LazyLock::new(Lock::default);
 
-/// Completes a write to standard output, and keeps its error for [`stdout_error`].
+/// Returns the value of a write. If the write failed, the command continues and fails at its end.
+pub fn defer<T>(written: Result<T, CliError>) -> Option<T> {
+    written.map_err(|error| DEFERRED.lock().push(error)).ok()
+}
+
+/// Writes the file of an output option, and returns whether that worked. An error is [`defer`]red.
+pub fn save(option: &str, path: &Path, bytes: &[u8]) -> bool {
+    defer(write(path, bytes).map_err(|error| request::unwritable(option, path, &error))).is_some()
+}
+
+/// Prints the deferred errors, and returns their highest exit status, or 0.
+pub fn report_deferred() -> u8 {
+    let errors = std::mem::take(&mut *DEFERRED.lock());
+    errors.iter().for_each(CliError::print);
+    errors.iter().map(CliError::code).max().unwrap_or(0)
+}
+
+/// Completes a write to standard output, and defers the first error.
 pub fn finish_write(written: std::io::Result<()>) {
+    static FAILED: Once = Once::new();
     // Without the flush, an unfinished line would appear after later messages.
     if let Err(error) = written.and_then(|()| std::io::stdout().flush())
         && error.kind() != ErrorKind::BrokenPipe
     {
-        STDOUT_ERROR.get_or_init(|| error);
+        let error = CliError::Usage(format!("cannot write to standard output: {error}"));
+        FAILED.call_once(|| DEFERRED.lock().push(error));
     }
-}
-
-/// Returns why standard output is incomplete, if it is.
-pub fn stdout_error() -> Option<&'static std::io::Error> {
-    STDOUT_ERROR.get()
 }
 
 /// Moves a redirected stream past what an option such as `--events /dev/stdout` has appended to its file.

@@ -79,9 +79,11 @@ pub fn check_writable(option: &str, path: &Path) -> Result<(), CliError> {
     Replacement::check(path).map_err(|error| request::unwritable(option, path, &error))
 }
 
-/// Writes a file and prints its path.
-pub fn write(option: &str, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    output::write(path, bytes).map_err(|error| request::unwritable(option, path, &error))?;
+/// Saves a file and prints its path. Returns the path if the file was written.
+pub fn write<'p>(option: &str, path: &'p Path, bytes: &[u8]) -> Option<&'p Path> {
+    if !output::save(option, path, bytes) {
+        return None;
+    }
     output::print_message(&format!("wrote {}\n", escape::terminal(&path.to_string_lossy())));
-    Ok(())
+    Some(path)
 }

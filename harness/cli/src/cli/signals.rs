@@ -32,6 +32,7 @@ impl Signals {
 impl Received {
     /// Ends the process with the status that a shell reports for this signal.
     pub fn exit(self) -> ! {
+        super::output::report_deferred();
         std::process::exit(128 + self.kind.as_raw_value())
     }
 }

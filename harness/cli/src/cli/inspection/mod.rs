@@ -16,7 +16,7 @@ use harness_scenario::{Outcome, Request, escape, suggest};
 use harness_world::{Inspection, Inspector, Stream};
 
 use super::engine::Runner;
-use super::error::{CliError, Deferred};
+use super::error::CliError;
 use super::live::LiveView;
 use super::{output, request};
 use artifacts::Artifacts;
@@ -79,12 +79,7 @@ impl Options<'_> {
     }
 
     /// Executes a run and shows its progress.
-    pub fn execute(
-        &self,
-        mut request: Request,
-        runner: Runner,
-        deferred: &mut Deferred,
-    ) -> Result<Outcome, CliError> {
+    pub fn execute(&self, mut request: Request, runner: Runner) -> Result<Outcome, CliError> {
         self.check(&request, runner)?;
         let artifacts = self.artifacts.map(|path| {
             Artifacts::create(path, &request.scenario)
@@ -112,7 +107,9 @@ impl Options<'_> {
             runner.inspect(request, inspection)
         };
         let errors = session.finish(result.as_ref().ok());
-        errors.into_iter().for_each(|it| deferred.note(Err(CliError::Failed(it))));
+        for error in errors {
+            output::defer::<()>(Err(CliError::Failed(error)));
+        }
         let outcome = result?;
         if let (Some(time), None) = (until, &outcome.until) {
             output::print_labelled(

@@ -97,8 +97,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     let lines =
         lines.map_err(|error| CliError::Failed(format!("cannot write a row as JSON: {error}")))?;
     if let Some(path) = &args.out {
-        output::write(path, lines.as_bytes())
-            .map_err(|error| request::unwritable("--out", path, &error))?;
+        output::save("--out", path, lines.as_bytes());
     }
     if args.analysis.json.is_printed() {
         output::print_message(&summary);

@@ -26,8 +26,8 @@ pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
         Format::Journal => format!("{:#}\n", export::journal(&shown)).into_bytes(),
         Format::Experiment => format!("{:#}\n", export::experiment(&shown)).into_bytes(),
     };
-    recorded_run::write("--out", &args.out, &bytes)?;
-    recorded_run::print_summary(&run, &[&args.out], &args.json)?;
+    let file = recorded_run::write("--out", &args.out, &bytes);
+    recorded_run::print_summary(&run, file.as_slice(), &args.json)?;
     Ok(u8::from(!run.outcome.has_passed()))
 }
 

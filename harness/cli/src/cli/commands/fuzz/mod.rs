@@ -171,12 +171,10 @@ impl Progress<'_> {
             },
             |(index, result)| {
                 output::advance(&self.results.bar);
-                results.insert(
-                    index,
-                    result
-                        .map_err(CliError::Failed)
-                        .and_then(|it| self.results.add(earlier + index, &it).map(|()| it)),
-                );
+                if let Ok(search) = &result {
+                    self.results.add(earlier + index, search);
+                }
+                results.insert(index, result.map_err(CliError::Failed));
             },
         );
         results.into_values().take(last.into_inner().saturating_add(1)).collect()

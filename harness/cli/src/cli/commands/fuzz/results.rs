@@ -52,15 +52,15 @@ impl Results {
     }
 
     /// Saves and announces a failing or inconclusive schedule at once, so that even `SIGKILL` does not lose it.
-    pub fn add(&self, position: usize, search: &Search) -> Result<(), CliError> {
-        let Some(finished) = &mut *self.finished.lock() else { return Ok(()) };
-        if let Some(replay) = self.save(search)?.replay {
+    pub fn add(&self, position: usize, search: &Search) {
+        let Some(finished) = &mut *self.finished.lock() else { return };
+        // The report tries again, and has the error.
+        if let Ok(SavedFinding { replay: Some(replay), .. }) = self.save(search) {
             let verdict = if search.found.is_some() { "fails" } else { "is inconclusive" };
             let line = escape::terminal(&format!("{} {verdict}: {replay}", search.name()));
             self.bar.suspend(|| output::print_message(&format!("{line}\n")));
         }
         finished.insert(position, search.clone());
-        Ok(())
     }
 
     /// Prints the report. `stopped_by` names what cut the search short.
@@ -80,19 +80,24 @@ impl Results {
         if self.json.is_printed() {
             output::print_message(&notice);
         }
-        let findings = searches.iter().map(|it| self.save(it)).collect::<Result<Vec<_>, _>>()?;
+        let findings = searches.iter().map(|search| {
+            output::defer(self.save(search)).unwrap_or(SavedFinding {
+                search,
+                file: None,
+                replay: None,
+            })
+        });
+        let findings = Vec::from_iter(findings);
         let stamped = Vec::from_iter(findings.iter().map(|it| formats::FUZZ_RESULT.stamp(it)));
         let json = analysis::json(&stamped)?;
-        let saved = analysis::save(&self.folder, &self.file, &json);
+        output::save("--cache", &self.folder.join(&self.file), json.as_bytes());
         self.json.print(&json, || match self.quiet {
             _ if findings.is_empty() => notice,
             Some(quiet) => {
                 notice + &terminal::lasting_results(&self.plan.scenario, &findings, quiet)
             }
             None => notice + &terminal::fuzz_results(&self.plan.scenario, &findings),
-        })?;
-        saved?;
-        Ok(())
+        })
     }
 
     /// Saves a failing or inconclusive schedule as a scenario file.

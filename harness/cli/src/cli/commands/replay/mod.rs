@@ -5,7 +5,7 @@ pub mod args;
 use crate::cli::args::OutputArgs;
 use crate::cli::digest_store::Header;
 use crate::cli::engine::Runner;
-use crate::cli::error::{CliError, Deferred};
+use crate::cli::error::CliError;
 use crate::cli::executables::{self, Executable};
 use crate::cli::{digest_store, inspection, request};
 use args::ReplayArgs;
@@ -19,10 +19,6 @@ use harness_scenario::{Outcome, Request, escape};
 /// Repeats a run and compares its digest. If it differs, prints the first event that differs from
 /// the stored trace.
 pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
-    Deferred::around(|deferred| compare(args, runner, deferred))
-}
-
-fn compare(args: &ReplayArgs, runner: Runner, deferred: &mut Deferred) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, Some(args.seed))?;
     inspection::prepare_directory(args.output.artifacts.as_deref())?;
@@ -33,7 +29,7 @@ fn compare(args: &ReplayArgs, runner: Runner, deferred: &mut Deferred) -> Result
     let options =
         inspection::Options { artifacts: args.output.artifacts.as_deref(), ..Default::default() };
     executables::start_recording();
-    let outcome = options.execute(request.clone(), runner, deferred)?;
+    let outcome = options.execute(request.clone(), runner)?;
     let has_digest = expected.is_none_or(|it| outcome.digest.starts_with(it));
     // A run that stops at a time can still be compared with the beginning of the stored trace.
     let is_prefix =

@@ -41,21 +41,22 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
     let report = Report { scenario, outcome, events, analyses: &analyses, build: &build };
-    recorded_run::write("--out", &out, report.html_with_maps(sealing.as_ref(), &maps).as_bytes())?;
-    if let Some(path) = &args.picture {
-        let picture = report
-            .picture()
-            .ok_or(CliError::Usage("--picture: the run has no machines to draw".to_owned()))?;
-        recorded_run::write("--picture", path, picture.as_bytes())?;
+    let html = report.html_with_maps(sealing.as_ref(), &maps);
+    let page = recorded_run::write("--out", &out, html.as_bytes());
+    let mut files = Vec::from_iter(page);
+    let no_picture = || CliError::Usage("--picture: the run has no machines to draw".to_owned());
+    if let Some(path) = &args.picture
+        && let Some(picture) = output::defer(report.picture().ok_or_else(no_picture))
+    {
+        files.extend(recorded_run::write("--picture", path, picture.as_bytes()));
     }
     if let Some(path) = &args.markdown {
-        recorded_run::write("--markdown", path, report.markdown_with_maps(&maps).as_bytes())?;
+        let markdown = report.markdown_with_maps(&maps);
+        files.extend(recorded_run::write("--markdown", path, markdown.as_bytes()));
     }
-    let others = args.picture.iter().chain(&args.markdown);
-    let files: Vec<&Path> = std::iter::once(&out).chain(others).map(PathBuf::as_path).collect();
     recorded_run::print_summary(&run, &files, &args.json)?;
-    if args.open {
-        open_in_browser(&out)?;
+    if let Some(page) = page.filter(|_| args.open) {
+        open_in_browser(page)?;
     }
     Ok(u8::from(!run.outcome.has_passed()))
 }
@@ -66,8 +67,7 @@ pub fn open(run: &RecordedRun) -> Result<(), CliError> {
     let (analyses, build) = (&Analyses::default(), &request::program_hash());
     let report = Report { scenario, outcome, events, analyses, build };
     let out = temporary_file();
-    recorded_run::write("--open", &out, report.html().as_bytes())?;
-    open_in_browser(&out)
+    recorded_run::write("--open", &out, report.html().as_bytes()).map_or(Ok(()), open_in_browser)
 }
 
 fn temporary_file() -> PathBuf {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::report;
 use crate::cli::args::WorkerArgs;
 use crate::cli::engine::{Engine, Runner};
-use crate::cli::error::{CliError, Deferred};
+use crate::cli::error::CliError;
 use crate::cli::recorded_run::{EventLog, RecordedRun, check_writable};
 use crate::cli::{digest_store, executables, inspection, output, request};
 use args::RunArgs;
@@ -25,15 +25,6 @@ pub fn run(
     args: &RunArgs,
     runner: Runner,
     engine: impl Fn(&WorkerArgs) -> Engine,
-) -> Result<u8, CliError> {
-    Deferred::around(|deferred| run_and_print(args, runner, engine, deferred))
-}
-
-fn run_and_print(
-    args: &RunArgs,
-    runner: Runner,
-    engine: impl Fn(&WorkerArgs) -> Engine,
-    deferred: &mut Deferred,
 ) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let mut request = request::request(&scenario, &args.options, args.seed)?;
@@ -82,9 +73,9 @@ fn run_and_print(
     let artifacts = args.output.artifacts.as_deref();
     let options = inspection::Options { artifacts, exec: &args.exec, attach: &args.attach };
     executables::start_recording();
-    let result = options.execute(request.clone(), runner, deferred);
+    let result = options.execute(request.clone(), runner);
     // The events of a run that fails show why.
-    deferred.note(events.map_or(Ok(()), EventFile::finish));
+    output::defer(events.map_or(Ok(()), EventFile::finish));
     let mut outcome = result?;
     if options.has_commands() {
         return Ok(0);
@@ -98,7 +89,7 @@ fn run_and_print(
             programs.history.write_json(&mut file).and_then(|()| file.finish())
         };
         let written = Replacement::new(path).and_then(write);
-        deferred.note(written.map_err(|error| request::unwritable("--history", path, &error)));
+        output::defer(written.map_err(|error| request::unwritable("--history", path, &error)));
     }
     if let Some(path) = &args.json {
         let mut text =
@@ -106,8 +97,7 @@ fn run_and_print(
                 CliError::Failed(format!("cannot write the outcome as JSON: {error}"))
             })?;
         text.push(b'\n');
-        let written = output::write(path, &text);
-        deferred.note(written.map_err(|error| request::unwritable("--json", path, &error)));
+        output::save("--json", path, &text);
     }
     let to_stdout = args.json.as_ref().is_some_and(|path| path.as_os_str() == "-");
     if let Some((name, period)) = &args.success_ratio {

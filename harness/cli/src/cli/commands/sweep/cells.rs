@@ -9,7 +9,7 @@ use crate::cli::request;
 use harness_explore::sweep::{self, NumberRange, RunKey};
 use harness_scenario::{Request, Scenario};
 
-/// The number of runs in a sweep with ranges. Their lines are kept in memory.
+/// The number of runs in a sweep. Their lines are kept in memory.
 const RUNS_MAX: u64 = 1_000_000;
 
 /// One combination of values.
@@ -42,10 +42,14 @@ pub fn cells(
     let wrong = |why| CliError::Usage(format!("--range: {why}"));
     let cells = sweep::cells(ranges).map_err(wrong)?;
     let (count, seeds) = (cells.len() as u64, args.seeds.end - args.seeds.start);
-    if !ranges.is_empty() && count.saturating_mul(seeds) > RUNS_MAX {
-        return Err(wrong(format!(
-            "{count} cells × {seeds} seeds exceeds the limit of {RUNS_MAX} runs"
-        )));
+    if count.saturating_mul(seeds) > RUNS_MAX {
+        let excess = format!("{seeds} seeds exceeds the limit of {RUNS_MAX} runs");
+        return Err(match ranges.is_empty() {
+            true => {
+                CliError::Usage(format!("--seeds: {excess}; split the seeds over several sweeps"))
+            }
+            false => wrong(format!("{count} cells × {excess}")),
+        });
     }
     let without_ranges =
         request::request(scenario, &args.options, None).err().map(|one| one.text());

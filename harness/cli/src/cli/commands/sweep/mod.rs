@@ -93,7 +93,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     args.json.print(&json.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
     if let Some(error) = write_error {
         let message = format!("--out {}: some lines are missing: {error}", args.out.display());
-        return Err(CliError::Failed(message));
+        output::defer::<()>(Err(CliError::Failed(message)));
     }
     if !failures.is_empty() {
         failures.sort();

@@ -85,11 +85,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let (own, is_verbose) = ((outputs.clone(), invocation.clone()), args.verbose);
     let progress = interruption::watch(move |findings, signal| {
         let (outputs, invocation) = own;
-        if let Err(CliError::Usage(error) | CliError::Failed(error)) =
-            outputs.write(&Verdict::interrupted(findings, &invocation, is_verbose, signal))
-        {
-            output::print_labelled("error", &error);
-        }
+        outputs.write(&Verdict::interrupted(findings, &invocation, is_verbose, signal));
     });
     let progress = &*progress
         .map_err(|it| CliError::Failed(format!("cannot install signal handlers: {it}")))?;
@@ -121,7 +117,8 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let verdict = Verdict::new(findings, &invocation, settings.replay.is_some(), args.verbose)
         .with_confirmation(confirmation);
     progress.lock().has_ended = true;
-    outputs.write(&verdict).map(|()| verdict.exit_status())
+    outputs.write(&verdict);
+    Ok(verdict.exit_status())
 }
 
 /// Where the results of a test go.
@@ -136,7 +133,7 @@ struct Outputs {
 }
 
 impl Outputs {
-    fn write(&self, verdict: &Verdict) -> Result<(), CliError> {
+    fn write(&self, verdict: &Verdict) {
         let (name, seconds) = (&self.name, self.clock.seconds());
         match verdict.verdict {
             Kind::Error => {
@@ -164,16 +161,12 @@ impl Outputs {
             ("--junit", &|| junit::of(verdict, name, seconds)),
             ("--html", &|| verdict.html(name)),
         ];
-        // One file that cannot be written must not leave earlier results in the others.
-        let mut first_error = None;
         for ((option, text), path) in texts.into_iter().zip(&self.paths) {
-            if let Some(path) = path
-                && let Err(error) = earlier_result::replace(path, &text())
-            {
-                first_error.get_or_insert_with(|| request::unwritable(option, path, &error));
+            if let Some(path) = path {
+                let written = earlier_result::replace(path, &text());
+                output::defer(written.map_err(|error| request::unwritable(option, path, &error)));
             }
         }
-        first_error.map_or(Ok(()), Err)
     }
 
     /// Reports the findings of a search that an error has ended. The JUnit file later gets that error.

@@ -112,8 +112,9 @@ pub fn verify(
     });
     for (number, (case, found)) in shrunk {
         let path = folder.join(format!("random-{number}.toml"));
-        let path = saved_scenario::save(&path, &case.text())
-            .map_err(|error| request::unwritable("--out", &path, &error))?;
+        let written = saved_scenario::save(&path, &case.text())
+            .map_err(|error| request::unwritable("--out", &path, &error));
+        let path = output::defer(written).unwrap_or(path);
         let (law, evidence, file) = (found.law.describe(), &found.evidence, path.to_string_lossy());
         saved.push(
             json!({ "law": law, "evidence": evidence, "file": file, "set": case.settings() }),
