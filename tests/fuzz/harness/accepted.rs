@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../../harness/testkit/src/search/accepted_file.rs"]
+#[path = "../../../harness/testkit/src/search/report/accepted_file.rs"]
 mod accepted_file;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

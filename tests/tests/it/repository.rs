@@ -88,6 +88,11 @@ fn operator_directories_import_only_from_those_listed_below_them() {
 }
 
 #[test]
+fn search_directories_import_only_from_those_listed_below_them() {
+    assert_layered("harness/testkit/src/search/mod.rs", "crate::search::");
+}
+
+#[test]
 fn layers_of_an_explanation_import_only_earlier_ones() {
     let layers = ["causes", "counterfactual", "story", "experiments", "explain"];
     for (place, layer) in layers[..4].iter().enumerate() {

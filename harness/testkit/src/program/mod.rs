@@ -1,7 +1,7 @@
 //! Tests programs other than operators: clients of etcd or of the apiserver, and services.
 //!
 //! The [`search`](crate::search) executes a [`single_run`] for each schedule of faults. All connections go
-//! through the [`gateway`](crate::search::gateway), which finds the moments of the faults.
+//! through the [`gateway`](crate::search::run::gateway), which finds the moments of the faults.
 
 mod call;
 mod etcd_cluster;

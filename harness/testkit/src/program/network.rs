@@ -11,7 +11,7 @@ use super::etcd_cluster::EtcdCluster;
 use super::upstream::Upstream;
 use super::{APISERVER, ETCD, Programs, Servers};
 use crate::cluster::Cluster;
-use crate::search::gateway::{Client, Route};
+use crate::search::run::gateway::{Client, Route};
 use crate::search::{GATEWAY, Http};
 
 /// The first port of the gateway.

@@ -13,9 +13,10 @@ use super::network::Network;
 use super::{Servers, USER, WORKLOAD, timeline};
 use crate::Etcd;
 use crate::cluster::{Cluster, ClusterConfig};
+use crate::search::run::gateway;
 use crate::search::{
     Entry, Fault, GATEWAY, History, Injector, Launcher, Replicas, RunResult, Schedule, Settings,
-    Subject, Violation, gateway, run_to_end,
+    Subject, Violation, run_to_end,
 };
 
 /// The time that the programs have to start before the workload begins.

@@ -26,7 +26,7 @@ use crate::operator::setup::{certificates, definitions, installer};
 use crate::operator::state::mirror::{self, Mirror};
 use crate::operator::state::names::machine;
 use crate::pods::{APISERVER_PORT, Pods};
-use crate::search::gateway::{self, Client, Route};
+use crate::search::run::gateway::{self, Client, Route};
 use crate::search::{
     Chooser, Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas,
     SECOND_CONTROL_PLANE, Violation, run_to_end,
