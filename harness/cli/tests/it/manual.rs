@@ -40,12 +40,6 @@ fn commands_of_the_tutorial_print_what_it_shows() {
     follow(&page("docs/outages/tutorial.md"));
 }
 
-#[test]
-#[ignore = "slow"]
-fn commands_of_the_readme_print_what_it_shows() {
-    follow(&page("README.md"));
-}
-
 /// Returns the help of each command by its name.
 fn helps() -> BTreeMap<String, String> {
     let help = |name: &str| run(Path::new(ROOT), &format!("anatomy help {name}"));

@@ -11,7 +11,7 @@ fn rust_blocks(page: &str) -> Vec<&str> {
 #[test]
 fn tutorial_shows_these_tests() {
     let payments = include_str!("../../../../../tests/etcd-client/payments.rs");
-    let files = [include_str!("cluster.rs"), payments, include_str!("shop.rs")];
+    let files = [include_str!("cluster.rs"), payments];
     assert_eq!(rust_blocks(include_str!("../../../../../docs/library/tutorial.md")), files);
 }
 
@@ -21,18 +21,24 @@ fn readme_shows_a_reproduction() {
     assert!(include_str!("../../../../../tests/reproductions/zone_loss.rs").contains(shown));
 }
 
+/// `.ci/tutorial` builds the tutorial's service, runs its search, and compares the report.
 #[test]
-fn readme_quotes_the_search_example() {
-    let payments = include_str!("../../../../../tests/etcd-client/payments.rs");
-    let shown = rust_blocks(include_str!("../../../../../README.md"))[1];
-    for line in shown.lines().filter(|line| !line.starts_with("//")) {
-        assert!(payments.contains(line), "{line}");
+fn readme_quotes_the_code_and_report_of_the_service_tutorial() {
+    let readme = include_str!("../../../../../README.md");
+    let (_, section) = readme.split_once("\n## Your own service\n").expect("the heading");
+    let blocks = Vec::from_iter(section.split("```").skip(1).step_by(2));
+    assert_eq!(blocks.len(), 2, "the code and the report");
+    let mut rest = include_str!("../../../../../docs/library/service.md");
+    for line in blocks.iter().flat_map(|block| block.lines().skip(1)) {
+        if line != "…" && !line.starts_with("//") {
+            rest = rest.split_once(line).expect(line).1;
+        }
     }
 }
 
 #[test]
-fn pods_page_shows_the_rollout() {
+fn pods_page_shows_these_tests() {
     let page = include_str!("../../../../../docs/library/pods.md");
-    assert_eq!(rust_blocks(page), [include_str!("rollout.rs")]);
+    assert_eq!(rust_blocks(page), [include_str!("rollout.rs"), include_str!("shop.rs")]);
     assert!(page.contains(include_str!("web.yaml")));
 }
