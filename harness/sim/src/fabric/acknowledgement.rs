@@ -8,10 +8,9 @@
 use tokio::time::Instant;
 use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
-use super::Fabric;
-use crate::flow::{FlowKey, is_bare_acknowledgement, key_of};
-use crate::hairpin;
-use crate::topology::{Path, Topology};
+use super::flow::{FlowKey, is_bare_acknowledgement, key_of};
+use super::topology::{Path, Topology};
+use super::{Fabric, hairpin};
 
 /// The free part of a window, in bytes, below which acknowledgements travel as packets. Above it, at most
 /// 16 KiB of the receiver's 64 KiB are unread, and its kernel announces a window only after a read of 32 KiB.

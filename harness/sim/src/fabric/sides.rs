@@ -5,9 +5,9 @@ use turmoil_net::{Packet, TcpFlags};
 
 use super::Fabric;
 use super::acknowledgement::distance;
-use crate::ends::Ends;
-use crate::fault::FaultId;
-use crate::flow::{Flow, FlowKey};
+use super::ends::Ends;
+use super::flow::{Flow, FlowKey};
+use crate::model::fault::FaultId;
 
 /// Returns the key of the packets that a side sends. `None` for a loopback address, which has no flows.
 fn key_of(ends: Ends) -> Option<FlowKey> {

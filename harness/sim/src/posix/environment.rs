@@ -7,8 +7,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char};
 
-use crate::process_state::ProcessId;
-use crate::{World, current};
+use crate::model::ids::ProcessId;
+use crate::state::current;
+use crate::thread::os::is_run_process;
 
 type Entry = *mut c_char;
 
@@ -34,29 +35,21 @@ thread_local! {
     static INSTALLED: Cell<Option<(ProcessId, *mut Entry)>> = const { Cell::new(None) };
 }
 
-impl World {
-    /// Makes `std::env::vars` include these variables while a process runs.
-    ///
-    /// # Panics
-    /// If the run shares its process with other tests.
-    #[doc(hidden)]
-    pub fn list_variables(&self, process: usize, variables: &[(String, String)]) {
-        assert!(crate::fork::is_run_process(), "other tests would see the variables");
-        // A process that lists its first variables has nothing installed yet.
-        let running = INSTALLED.get().map(|(running, _)| running).or_else(current::process);
-        switch_to(None);
-        let texts =
-            variables.iter().flat_map(|(name, value)| CString::new(format!("{name}={value}")));
-        let listing = Listing { own: texts.map(CString::into_raw).collect(), ..Listing::default() };
-        LISTINGS.with_borrow_mut(|listings| listings.insert(process, listing));
-        HAS_LISTINGS.set(true);
-        switch_to(running);
-    }
+pub(crate) fn list(process: ProcessId, variables: &[(String, String)]) {
+    assert!(is_run_process(), "other tests would see the variables");
+    // A process that lists its first variables has nothing installed yet.
+    let running = INSTALLED.get().map(|(running, _)| running).or_else(current::process);
+    switch_to(None);
+    let texts = variables.iter().flat_map(|(name, value)| CString::new(format!("{name}={value}")));
+    let listing = Listing { own: texts.map(CString::into_raw).collect(), ..Listing::default() };
+    LISTINGS.with_borrow_mut(|listings| listings.insert(process, listing));
+    HAS_LISTINGS.set(true);
+    switch_to(running);
 }
 
 /// Must be called when another process starts to run.
 #[inline(always)]
-pub(crate) fn switch_to(process: Option<ProcessId>) {
+pub(super) fn switch_to(process: Option<ProcessId>) {
     if HAS_LISTINGS.get() {
         // SAFETY: only one thread of the run executes at a time, and no array is ever freed.
         _ = LISTINGS.try_with(|listings| unsafe { switch(&mut listings.borrow_mut(), process) });

@@ -10,12 +10,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::Result;
 use super::ffi::{FileId, unlock};
-use super::{Result, Role, is_inside, on_run_thread, role};
-use crate::process_state::ProcessId;
-use crate::state::with_state;
-use crate::world::with_run;
-use crate::{World, current, foreign_task, io_events, net};
+use crate::fabric::kernels;
+use crate::model::ids::{MachineId, ProcessId};
+use crate::state::{current, io_events, postponed, with_state};
+use crate::thread::handoff::on_run_thread;
+use crate::thread::role::{Role, is_inside, role};
 
 /// How the `tempfile` crate names its files and directories.
 const TEMPORARY_PREFIX: &[u8] = b".tmp";
@@ -38,7 +39,7 @@ thread_local! {
     /// The file that was last opened under each descriptor. It may have been closed since.
     static OPENED: RefCell<BTreeMap<RawFd, OpenFile>> = const { RefCell::new(BTreeMap::new()) };
     /// The last unsynced change of each machine's files, and of its names (`None`).
-    static UNSYNCED: RefCell<BTreeMap<(usize, Option<FileId>), Change>> = const { RefCell::new(BTreeMap::new()) };
+    static UNSYNCED: RefCell<BTreeMap<(MachineId, Option<FileId>), Change>> = const { RefCell::new(BTreeMap::new()) };
     static LEFT_BEHIND: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -53,7 +54,7 @@ pub(super) fn track(fd: RawFd) {
     });
 }
 
-pub(crate) fn release_locks(process: ProcessId) {
+pub(super) fn release_locks(process: ProcessId) {
     OPENED.with_borrow_mut(|opened| {
         for (fd, file) in opened.iter_mut().filter(|(_, file)| file.process == process) {
             file.release(*fd);
@@ -77,7 +78,7 @@ impl OpenFile {
 pub(super) fn is_late_flush(fd: RawFd) -> bool {
     let is_abandoned = |file: &OpenFile| file.is_released && file.is_open_as(fd);
     role() == Role::Run
-        && !net::is_running()
+        && !kernels::is_running()
         && OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(is_abandoned))
 }
 
@@ -98,26 +99,18 @@ pub(super) fn announce_change(fd: Option<RawFd>) {
     });
 }
 
-fn machine_and_time(process: ProcessId) -> Option<(usize, Duration)> {
+fn machine_and_time(process: ProcessId) -> Option<(MachineId, Duration)> {
     with_state(|state| (state.processes[process].machine, state.now()))
 }
 
-impl World {
-    /// Returns the processes whose changes to real files a power loss of a machine could undo, and forgets those.
-    #[doc(hidden)]
-    pub fn take_unsynced_writers(&self, machine: &str) -> Vec<usize> {
-        let machine = with_run(|state| state.machine(machine));
-        let changes = UNSYNCED.with_borrow_mut(|changes| {
-            let (own, others) =
-                std::mem::take(changes).into_iter().partition(|((owner, _), _)| *owner == machine);
-            *changes = others;
-            own.into_values()
-        });
-        changes
-            .filter(|change| change.at + WRITEBACK > self.now())
-            .map(|change| change.process)
-            .collect()
-    }
+pub(crate) fn take_unsynced_writers(machine: MachineId, now: Duration) -> Vec<ProcessId> {
+    let changes = UNSYNCED.with_borrow_mut(|changes| {
+        let (own, others) =
+            std::mem::take(changes).into_iter().partition(|((owner, _), _)| *owner == machine);
+        *changes = others;
+        own.into_values()
+    });
+    changes.filter(|change| change.at + WRITEBACK > now).map(|change| change.process).collect()
 }
 
 /// Returns the result of a change that must not happen, because its process is dead.
@@ -128,7 +121,7 @@ pub(super) fn discard_change() -> Option<Result<()>> {
     // Code that was killed in the middle of a poll must not go on to acknowledge the change. A search never does
     // that, but the schedules of 0.5.0 do.
     // Destructors get no error, because a second panic would abort the test process.
-    let is_interrupted = on_run_thread(foreign_task::is_postponed) && !std::thread::panicking();
+    let is_interrupted = on_run_thread(postponed::is_postponed) && !std::thread::panicking();
     Some(if is_interrupted { Err(libc::EIO) } else { Ok(()) })
 }
 

@@ -17,10 +17,12 @@ use tokio::runtime::Builder;
 use tokio::time::Sleep;
 use tracing::dispatcher::{self, DefaultGuard};
 
-use super::handoff::{self, Handoff, on_run_thread};
-use crate::process_state::{ProcessId, is_running, may_run};
-use crate::process_task::Turn;
-use crate::{entropy, host, library_seeds, watchdog};
+use crate::model::ids::ProcessId;
+use crate::process::host;
+use crate::process::task::Turn;
+use crate::state::process::{is_running, may_run};
+use crate::thread::handoff::{self, Handoff, on_run_thread};
+use crate::thread::{entropy, library_seeds, watchdog};
 
 /// tokio would queue further jobs, and another process's thread would run them.
 const THREADS_MAX: usize = 1 << 20;

@@ -4,59 +4,49 @@
 //! |---|---|
 //! | `ffi` | the overridden C functions, which only convert arguments; most `unsafe` code is here |
 //! | `sockets` | the run's socket table and its `epoll`, on top of the simulated network |
-//! | `jobs`, `handoff` | the threads of `spawn_blocking`, which take turns with the run's thread |
+//! | `jobs` | the threads of `spawn_blocking`, which take turns with the run's thread |
+//! | `socket_abi` | socket addresses and options, which real programs use too |
 //! | `files` | what a kill does to real files, and which of them are not synced |
 //! | `environment` | lists a host's variables for `std::env::vars` |
 //! | `sharing` | detects a host that uses another host's connection |
 //!
 //! Each thread has a `Role`. All overrides call the C library on threads outside such a run.
+//! Lower layers call this one only through [`LibcLayer`].
 
 pub(crate) mod environment;
-pub(crate) mod ffi;
-mod files;
-mod handoff;
-mod jobs;
-pub(crate) mod sharing;
+mod ffi;
+pub(crate) mod files;
+pub(crate) mod jobs;
+mod sharing;
+#[doc(hidden)]
+pub mod socket_abi;
 mod sockets;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::ffi::CStr;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-pub(crate) use files::release_locks;
-pub(crate) use handoff::{is_serving_job, on_run_thread};
-pub(crate) use jobs::note_stop;
-pub(crate) use sockets::route;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::process_state::ProcessId;
-use crate::socket_abi::Errno;
-use crate::{World, current};
+use self::socket_abi::Errno;
+use crate::model::ids::ProcessId;
+use crate::state::current;
+use crate::state::hooks::{LibcLayer, set_libc};
+use crate::thread::handoff::on_run_thread;
+use crate::thread::role::{Role, is_inside, role, set_role};
+
+pub use crate::thread::role::unsimulated;
 
 type Result<T> = std::result::Result<T, Errno>;
 
-/// What a thread does in a run that [simulates the C library](crate::Config::simulate_libc).
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
-    Outside,
-    /// The run's thread, while it creates its runtime.
-    Starting,
-    Run,
-    /// A `spawn_blocking` thread.
-    Job,
-    /// A thread that a process has started and has to join. It gets no sockets at all.
-    Joined,
-}
-
 thread_local! {
-    static ROLE: Cell<Role> = const { Cell::new(Role::Outside) };
     static SYSTEM: RefCell<Option<Rc<dyn System>>> = const { RefCell::new(None) };
 }
 
 /// The parts of the operating system that the director provides. Each method answers for the
-/// [running process](World::current_process), and must not panic.
+/// [running process](crate::World::current_process), and must not panic.
 pub trait System {
     /// Returns the process that owns the director's sockets and jobs.
     fn director(&self) -> usize;
@@ -109,23 +99,8 @@ pub enum Variable {
     Set(Rc<CStr>),
 }
 
-impl World {
-    /// Completes [`Config::simulate_libc`](crate::Config::simulate_libc).
-    #[doc(hidden)]
-    pub fn set_system(&self, system: impl System + 'static) {
-        SYSTEM.set(Some(Rc::new(system)));
-    }
-}
-
-#[inline(always)]
-pub(crate) fn role() -> Role {
-    ROLE.get()
-}
-
-/// Returns whether this thread's calls are simulated.
-#[inline(always)]
-pub(crate) fn is_inside() -> bool {
-    matches!(role(), Role::Run | Role::Job)
+pub(crate) fn set_system(system: Rc<dyn System>) {
+    SYSTEM.set(Some(system));
 }
 
 /// Returns whether the director is running. It can still reach the real machine.
@@ -133,51 +108,92 @@ fn is_director() -> bool {
     role() == Role::Run && current::process().is_none()
 }
 
-/// Calls `f` with the overrides turned off.
-pub fn unsimulated<T>(f: impl FnOnce() -> T) -> T {
-    let role = ROLE.replace(Role::Outside);
-    let result = f();
-    ROLE.set(role);
-    result
-}
-
 /// Calls `f` with the run's [`System`]. Returns `None` if there is none.
-pub(crate) fn with_system<T>(f: impl FnOnce(&dyn System) -> T) -> Option<T> {
+fn with_system<T>(f: impl FnOnce(&dyn System) -> T) -> Option<T> {
     if !is_inside() {
         return None;
     }
     on_run_thread(|| SYSTEM.with_borrow(Option::clone).map(|system| unsimulated(|| f(&*system))))
 }
 
+/// Returns the name of the caller's pod or machine.
+fn host_name() -> Option<String> {
+    let pod = with_system(|system| system.hostname()).flatten();
+    pod.or_else(|| on_run_thread(current::machine_name))
+}
+
 /// Returns the process that owns new sockets and jobs.
 fn caller() -> Option<ProcessId> {
-    current::process().or_else(|| with_system(|system| system.director()))
+    current::process().or_else(|| with_system(|system| ProcessId(system.director())))
 }
 
 /// Builds a runtime whose I/O driver and blocking pool are simulated, and turns the overrides on.
 pub(crate) fn start(builder: &mut Builder) -> std::io::Result<Runtime> {
+    set_libc(Some(&Layer));
     ffi::deny_raw_sockets();
     jobs::install(builder);
-    ROLE.set(Role::Starting);
+    set_role(Role::Starting);
     let runtime = builder.enable_io().build();
-    ROLE.set(Role::Run);
+    set_role(Role::Run);
     runtime
-}
-
-/// Must follow each poll of a task or of the director.
-#[inline(always)]
-pub(crate) fn after_poll() {
-    if role() == Role::Run {
-        jobs::start_new();
-        sharing::after_poll();
-    }
 }
 
 /// Turns the overrides off. Call it after dropping the tasks, and before dropping the network.
 pub(crate) fn stop() {
-    if ROLE.replace(Role::Outside) == Role::Run {
+    if set_role(Role::Outside) == Role::Run {
         sockets::close_all();
         files::clean_up();
     }
     drop(SYSTEM.take());
+    set_libc(None);
+}
+
+struct Layer;
+
+impl LibcLayer for Layer {
+    fn before_poll(&self, task: tokio::task::Id) {
+        sharing::before_poll(task);
+    }
+
+    fn after_poll(&self) {
+        if role() == Role::Run {
+            jobs::start_new();
+            sharing::after_poll();
+        }
+    }
+
+    fn on_driver_poll(&self) {
+        sharing::end_chain();
+    }
+
+    fn begin_turn(&self, process: ProcessId) {
+        sharing::begin_turn(process);
+        environment::switch_to(Some(process));
+    }
+
+    fn end_turn(&self, outer: Option<ProcessId>) {
+        environment::switch_to(outer);
+    }
+
+    fn on_exit(&self, process: ProcessId) {
+        files::release_locks(process);
+        jobs::note_stop(process);
+    }
+
+    fn route(
+        &self,
+        process: ProcessId,
+        from: IpAddr,
+        to: SocketAddr,
+    ) -> std::io::Result<SocketAddr> {
+        sockets::route(process, from, to)
+    }
+
+    fn refuse_for_director(&self, explanation: &str) -> bool {
+        let is_director = caller() == with_system(|system| ProcessId(system.director()));
+        if is_director {
+            with_system(|system| system.refuse(explanation.to_owned()));
+        }
+        is_director
+    }
 }

@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, VecDeque};
 use tokio::runtime::{Handle, RuntimeMetrics};
 use tokio::task::Id;
 
-use super::{Role, role, with_system};
-use crate::process_state::ProcessId;
-use crate::{current, foreign_task};
+use super::with_system;
+use crate::model::ids::ProcessId;
+use crate::state::{current, postponed};
+use crate::thread::role::{Role, role};
 
 struct Wakes {
     runtime: RuntimeMetrics,
@@ -45,7 +46,7 @@ fn update(f: impl FnOnce(&mut Wakes)) {
     }
 }
 
-pub(crate) fn before_poll(task: Id) {
+pub(super) fn before_poll(task: Id) {
     update(|wakes| {
         let taken = usize::from(!wakes.is_next_global);
         // Timers and sockets have woken the tasks that were added since the last poll.
@@ -58,13 +59,13 @@ pub(crate) fn before_poll(task: Id) {
 
 /// Starts a chain at `process`, unless the running task continues one.
 #[inline(always)]
-pub(crate) fn begin_turn(process: ProcessId) {
+pub(super) fn begin_turn(process: ProcessId) {
     update(|wakes| _ = wakes.origin.get_or_insert(process));
 }
 
 /// Ends the running task's chain. Wakes that pass through the network are legitimate.
 #[inline(always)]
-pub(crate) fn end_chain() {
+pub(super) fn end_chain() {
     update(|wakes| wakes.origin = None);
 }
 
@@ -72,7 +73,7 @@ pub(super) fn after_poll() {
     update(|wakes| {
         let task = wakes.task.take();
         let origin = wakes.origin.take().filter(|_| task.is_some());
-        if foreign_task::is_postponed() {
+        if postponed::is_postponed() {
             wakes.yielded.extend(task.zip(origin));
         }
         wakes.queue.resize(wakes.runtime.worker_local_queue_depth(0), origin);
@@ -84,6 +85,6 @@ pub(super) fn after_poll() {
 pub(super) fn check_write(owner: ProcessId) {
     let suspects = [current::process(), WAKES.with_borrow(|wakes| wakes.origin)];
     if let Some(user) = suspects.into_iter().flatten().find(|process| *process != owner) {
-        with_system(|system| system.on_shared_socket(user, owner));
+        with_system(|system| system.on_shared_socket(user.0, owner.0));
     }
 }

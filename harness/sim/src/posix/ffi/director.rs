@@ -19,9 +19,10 @@ use libc::{IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, sockaddr};
 
 use super::last_error;
 use super::sockets::kind;
-use crate::posix::{Result, is_director, is_inside, sockets, unsimulated, with_system};
-use crate::socket_abi::address::decode;
+use crate::posix::socket_abi::address::decode;
+use crate::posix::{Result, is_director, sockets, with_system};
 use crate::state::with_state;
+use crate::thread::role::{is_inside, unsimulated};
 
 /// The options that an adopted socket keeps, by level.
 const OPTIONS: [(c_int, &[c_int]); 3] = [
@@ -81,19 +82,27 @@ fn is_async(fd: RawFd) -> bool {
     is_director() && is_nonblocking(fd) && SWITCHED_BY_IOCTL.get() != Some(fd)
 }
 
-/// Binds a real socket by calling `real`. Returns `None` if it has adopted the socket instead.
-pub(super) fn bind(fd: RawFd, address: &[u8], real: impl Fn() -> c_int) -> Option<Result<()>> {
+/// What has become of a socket that the director binds.
+pub(super) enum Bound {
+    /// It is still real, and this is the real call's result.
+    Real(Result<()>),
+    /// It is simulated now, and has yet to be bound.
+    Adopted,
+}
+
+/// Binds a real socket by calling `real`, or adopts it.
+pub(super) fn bind(fd: RawFd, address: &[u8], real: impl Fn() -> c_int) -> Bound {
     let address = parse(address);
     let is_random = address.is_some_and(|it| it.port() == 0);
     RANDOM_PORTS
         .with_borrow_mut(|it| if is_random { it.insert(fd, false) } else { it.remove(&fd) });
     if is_nonblocking(fd) && adopt(fd).is_some() {
-        return None;
+        return Bound::Adopted;
     }
     match claim_port(address, real) {
         // A privileged port, or an address that only the simulated host has.
-        Err(libc::EACCES | libc::EADDRNOTAVAIL) if adopt(fd).is_some() => None,
-        result => Some(result),
+        Err(libc::EACCES | libc::EADDRNOTAVAIL) if adopt(fd).is_some() => Bound::Adopted,
+        result => Bound::Real(result),
     }
 }
 
@@ -211,8 +220,8 @@ fn parse(address: &[u8]) -> Option<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fail;
     use super::*;
+    use crate::posix::ffi::fail;
 
     #[test]
     fn only_a_port_in_use_is_retried() {

@@ -7,8 +7,9 @@ use libc::{epoll_event, pollfd};
 
 use super::{director, fail, slice_mut, status};
 use crate::posix::sockets::{DRIVER, call, events, is_simulated};
-use crate::posix::{Result, Role, is_director, is_inside, role};
-use crate::refused_call::{Call, deny};
+use crate::posix::{Result, is_director};
+use crate::process::refused_call::{Call, deny};
+use crate::thread::role::{Role, is_inside, role};
 
 overrides! {
     fn epoll_create1(flags: c_int) -> c_int {

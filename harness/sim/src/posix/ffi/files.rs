@@ -12,7 +12,9 @@ use super::{count, fail, status};
 use crate::posix::files::{
     announce_change, discard_change, discard_removal, is_late_flush, sync, track,
 };
-use crate::posix::{is_inside, with_system};
+use crate::posix::with_system;
+use crate::thread::chance;
+use crate::thread::role::is_inside;
 
 pub(super) type Name = *const c_char;
 
@@ -134,7 +136,7 @@ fn as_path(path: &CStr) -> &Path {
 
 unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> Option<c_int> {
     if !path.is_null() && CStr::from_ptr(path).to_bytes().ends_with(b"random") {
-        crate::chance::note();
+        chance::note();
     }
     let path = locate(path)?;
     if flags & (O_CREAT | O_TRUNC) != 0 {

@@ -43,6 +43,7 @@ macro_rules! overrides {
 }
 
 mod director;
+mod entropy;
 mod events;
 mod files;
 mod names;
@@ -53,14 +54,14 @@ mod sockets;
 mod transfer;
 
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
-
-pub(super) use files::{FileId, unlock};
-pub(crate) use process::raw_syscall;
-pub(super) use seccomp::deny_raw_sockets;
+use std::sync::atomic::AtomicPtr;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::Result;
-use crate::socket_abi::Errno;
+use crate::posix::socket_abi::Errno;
+
+pub(super) use files::{FileId, unlock};
+pub(super) use seccomp::deny_raw_sockets;
 
 /// A function of the C library.
 struct Symbol {

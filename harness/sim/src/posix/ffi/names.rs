@@ -6,12 +6,12 @@ use std::ptr::{null, null_mut};
 
 use libc::{AF_INET, AF_INET6, AF_UNSPEC, addrinfo, ifaddrs, sockaddr_in};
 
-use crate::posix::{
-    Lookup, Role, Variable, is_director, is_inside, on_run_thread, role, with_system,
-};
-use crate::refused_call::{Call, refuse};
-use crate::socket_abi::address::encode;
-use crate::{current, state};
+use crate::posix::socket_abi::address::encode;
+use crate::posix::{Lookup, Variable, is_director, with_system};
+use crate::process::refused_call::{Call, refuse};
+use crate::state::{current, with_state};
+use crate::thread::handoff::on_run_thread;
+use crate::thread::role::{Role, is_inside, role};
 
 overrides! {
     fn getaddrinfo(
@@ -34,7 +34,7 @@ overrides! {
     }
 
     fn getifaddrs(list: *mut *mut ifaddrs) -> c_int {
-        let own = || state::with_state(|state| Some(state.process(current::process()?)?.ip))?;
+        let own = || with_state(|state| Some(state.process(current::process()?)?.ip))?;
         *list = interfaces(is_inside().then(|| on_run_thread(own))??);
         Some(0)
     }

@@ -1,6 +1,7 @@
-//! Threads, sleeps, signals and child processes. Most of these are [refused](crate::refused_call),
+//! Threads, sleeps, signals and child processes. Most of these are [refused](crate::process::refused_call),
 //! also in runs that do not simulate the C library.
 
+use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::ffi::{c_int, c_long, c_void};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -9,9 +10,12 @@ use std::time::Duration;
 use libc::{EPERM, pthread_t, timespec};
 
 use super::{Symbol, fail};
-use crate::posix::{ROLE, Role, is_director, jobs, role, with_system};
-use crate::refused_call::{self, Call, is_process, refuse};
-use crate::{chance, watchdog};
+use crate::posix::{host_name, is_director, jobs, with_system};
+use crate::process::refused_call::{self, Call, is_process, refuse};
+use crate::thread::caller::find_caller;
+use crate::thread::os::is_run_process;
+use crate::thread::role::{Role, role, set_role};
+use crate::thread::{chance, watchdog};
 
 /// The exit status of a failed `cargo test`.
 const FAILED_TEST: c_int = 101;
@@ -82,13 +86,32 @@ overrides! {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn exit(status: c_int) -> ! {
     if is_process() {
-        refused_call::explain_exit(status);
+        explain_exit(status);
         // `exit` would first drop the state of this run, in the middle of a poll.
         libc::_exit(FAILED_TEST)
     }
     let real: Option<unsafe extern "C" fn(c_int) -> !> =
         std::mem::transmute(Symbol::new("exit\0").address());
     real.expect("the C library has this function")(status)
+}
+
+/// `exit` cannot end only the simulated process: it must not return or unwind, and std lets only one thread of
+/// a real process call it. So the test ends, but with a reason.
+fn explain_exit(status: i32) {
+    let (_, caller) = find_caller(&Backtrace::force_capture().to_string());
+    let text = match host_name().filter(|_| is_run_process()) {
+        Some(machine) => format!(
+            "{machine} called `process::exit({status})` at {caller}; to let a host exit and restart, run it \
+             with `Program::function`\n"
+        ),
+        None => format!(
+            "\nerror: the program under test calls `process::exit({status})` at {caller}, \
+             which would end every test in this process. Return an error from the function \
+             instead, run it with `Program::function` in `sim()`, or test the executable with `anatomy test`\n"
+        ),
+    };
+    // The test harness captures `eprint!`, and would not live to show it.
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
 }
 
 fn sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
@@ -144,7 +167,7 @@ unsafe fn start_thread(thread: *mut pthread_t, attributes: usize, start: Start) 
 
 unsafe extern "C-unwind" fn joined_main(start: *mut c_void) -> *mut c_void {
     let Start { main, argument } = *Box::from_raw(start.cast());
-    ROLE.set(Role::Joined);
+    set_role(Role::Joined);
     main(argument)
 }
 
@@ -178,7 +201,7 @@ fn wait_for_change(word: &AtomicU32, expected: u32, limit: Duration) -> bool {
 
 /// Handles a call of the C function `syscall`, or returns `None` to let the kernel handle it.
 #[inline(always)]
-pub(crate) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Option<c_long> {
+pub(super) unsafe fn raw_syscall(number: c_long, arguments: [usize; 6]) -> Option<c_long> {
     let [address, operation, expected, deadline, ..] = arguments;
     let error = match number {
         _ if role() == Role::Outside => return None,

@@ -5,12 +5,15 @@ use std::net::SocketAddr;
 
 use libc::{AF_INET, AF_INET6, O_NONBLOCK, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_STREAM};
 
-use super::{Output, director, fail, slice, status};
+use super::director::{self, Bound};
+use super::{Output, fail, slice, status};
+use crate::posix::socket_abi::Kind;
+use crate::posix::socket_abi::address::{decode, encode};
 use crate::posix::sockets::{self, DRIVER, Socket, blocking_call, call, is_simulated};
-use crate::posix::{Result, files, is_director, is_inside};
-use crate::refused_call::{Call, deny, refuse};
-use crate::socket_abi::Kind;
-use crate::socket_abi::address::{decode, encode};
+use crate::posix::{Result, files, is_director};
+use crate::process::refused_call::{Call, deny, refuse};
+use crate::thread::chance;
+use crate::thread::role::is_inside;
 
 overrides! {
     fn socket(domain: c_int, flags: c_int, protocol: c_int) -> c_int {
@@ -19,10 +22,12 @@ overrides! {
 
     fn bind(fd: c_int, address: *const u8, length: u32) -> c_int {
         if !is_simulated(fd) {
-            crate::chance::note();
+            chance::note();
+            if !is_director() {
+                return None;
+            }
             let real = || bind::real(fd, address, length);
-            let bind = || director::bind(fd, slice(address, length as usize), real);
-            if let Some(result) = is_director().then(bind)? {
+            if let Bound::Real(result) = director::bind(fd, slice(address, length as usize), real) {
                 return Some(status(result));
             }
         }

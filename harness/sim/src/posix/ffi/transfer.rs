@@ -9,8 +9,8 @@ use tokio::io::ReadBuf;
 use super::files::discard_write;
 use super::{Output, count, director, fail, last_error, slice, slice_mut};
 use crate::posix::Result;
+use crate::posix::socket_abi::address::{decode, encode};
 use crate::posix::sockets::{DRIVER, Received, blocking_call, call, is_simulated};
-use crate::socket_abi::address::{decode, encode};
 
 /// The limit for copies of vectored data. It exceeds a socket's buffers, so it shortens no call.
 const COPY_MAX: usize = crate::state::SEND_BUFFER + 64 * 1024;

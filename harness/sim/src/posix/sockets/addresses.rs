@@ -14,12 +14,14 @@ use libc::{SO_REUSEADDR, SO_REUSEPORT, SOL_SOCKET};
 
 use super::socket::{Socket, State};
 use super::table::{Id, Table, with_table};
-use crate::posix::{Result, is_inside, with_system};
-use crate::process_state::{ProcessId, is_alive};
-use crate::program_driver::is_driving;
-use crate::socket_abi::address::covers;
+use crate::io::tcp::socket::has_listener;
+use crate::model::ids::ProcessId;
+use crate::posix::socket_abi::address::covers;
+use crate::posix::{Result, with_system};
+use crate::state::current::is_driving;
+use crate::state::process::is_alive;
 use crate::state::with_state;
-use crate::tcp::socket::has_listener;
+use crate::thread::role::is_inside;
 
 /// The ports for `bind` to port 0. The simulated kernels assign the ones above.
 const EPHEMERAL_PORTS: Range<u16> = 32768..49152;

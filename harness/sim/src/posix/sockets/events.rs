@@ -8,7 +8,8 @@ use std::collections::VecDeque;
 use std::os::fd::RawFd;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -16,9 +17,10 @@ use libc::{EPOLLERR, EPOLLHUP, EPOLLIN, EPOLLOUT, epoll_event, pollfd};
 
 use super::socket::State;
 use super::table::{Id, Table, with_table};
+use crate::posix::Result;
 use crate::posix::jobs::Timeout;
-use crate::posix::{Result, handoff};
-use crate::refused_call::{self, Call};
+use crate::process::refused_call::{self, Call};
+use crate::thread::handoff;
 
 /// A set of `EPOLL*` flags. The `POLL*` flags have the same values.
 pub(super) type Events = i32;

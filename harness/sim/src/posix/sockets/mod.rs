@@ -13,16 +13,19 @@ mod udp;
 use std::os::fd::RawFd;
 use std::task::Poll;
 
+use table::with_table;
+
+use super::Result;
+use super::jobs::Timeout;
+use crate::posix::socket_abi::Kind;
+use crate::process::refused_call::{self, Call};
+use crate::state::{current, io_events};
+use crate::thread::handoff::{self, on_run_thread};
+use crate::thread::role::is_inside;
+
 pub(crate) use addresses::route;
 pub(super) use socket::{Received, Socket};
-use table::with_table;
 pub(super) use table::{DRIVER, Id, Table, close, close_all, is_simulated};
-
-use super::jobs::Timeout;
-use super::{Result, handoff, is_inside, on_run_thread};
-use crate::refused_call::{self, Call};
-use crate::socket_abi::Kind;
-use crate::{current, io_events};
 
 /// Creates a socket for the caller. It takes the place of the real descriptor `replaced`, if any.
 pub(super) fn open(kind: Kind, is_nonblocking: bool, replaced: Option<RawFd>) -> Result<RawFd> {

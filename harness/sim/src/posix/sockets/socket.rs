@@ -12,11 +12,12 @@ use super::events::Watchers;
 use super::table::{Id, Table};
 use super::tcp::Connected;
 use super::udp::Datagrams;
+use crate::io::tcp::socket::SimListener;
+use crate::io::tcp::stream::SimStream;
+use crate::model::ids::ProcessId;
+use crate::posix::socket_abi::{Errno, Kind, Options};
 use crate::posix::{Result, sharing};
-use crate::process_state::{ProcessId, may_run};
-use crate::socket_abi::{Errno, Kind, Options};
-use crate::tcp::socket::SimListener;
-use crate::tcp::stream::SimStream;
+use crate::state::process::may_run;
 
 pub(crate) struct Socket {
     pub(super) process: ProcessId,

@@ -4,17 +4,17 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 use std::os::fd::RawFd;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use rustc_hash::FxHashMap;
 
 use super::addresses::Addresses;
 use super::socket::Socket;
-use crate::foreign_task;
+use crate::model::ids::ProcessId;
 use crate::posix::Result;
-use crate::process_state::ProcessId;
-use crate::socket_abi::Kind;
-use crate::state::with_state;
+use crate::posix::socket_abi::Kind;
+use crate::state::{postponed, with_state};
 
 /// The epoll instance and the eventfd of the run's I/O driver. Sockets get the numbers above it.
 /// No real descriptor is this large, so a raw system call on them fails with `EBADF`.
@@ -40,7 +40,7 @@ pub(crate) struct Table {
 }
 
 pub(super) fn with_table<T>(f: impl FnOnce(&mut Table) -> T) -> T {
-    foreign_task::without_yielding(|| TABLE.with_borrow_mut(f))
+    postponed::without_yielding(|| TABLE.with_borrow_mut(f))
 }
 
 #[inline(always)]

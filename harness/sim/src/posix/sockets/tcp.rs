@@ -14,10 +14,10 @@ use super::addresses::Pair;
 use super::events::{Events, flag};
 use super::socket::{Socket, State, errno};
 use super::table::{Id, Table};
+use crate::io::tcp::socket::{connect, has_listener, listen_now};
+use crate::io::tcp::stream::SimStream;
 use crate::posix::Result;
-use crate::process_state::is_alive;
-use crate::tcp::socket::{connect, has_listener, listen_now};
-use crate::tcp::stream::SimStream;
+use crate::state::process::is_alive;
 
 pub(super) struct Connected {
     pub stream: SimStream,

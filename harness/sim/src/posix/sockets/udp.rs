@@ -12,9 +12,9 @@ use super::addresses::{Pair, forward};
 use super::events::{Events, flag};
 use super::socket::{Received, Socket, State, errno};
 use super::table::{Id, Table};
-use crate::io_events::{self, Channel, Operation};
+use crate::io::udp;
 use crate::posix::{Result, with_system};
-use crate::udp;
+use crate::state::io_events::{self, Channel, Operation};
 
 const DATAGRAM_MAX: usize = 65_507;
 /// The memory that Linux charges for a datagram besides its content, at least.

@@ -1,0 +1,197 @@
+//! Copies the process in the middle of a run, so that several futures share one beginning.
+//!
+//! A run is one thread, and its runtime has no descriptors, so the copy continues exactly as the
+//! original would. Only the calling thread exists in the copy: a lock that another thread holds
+//! would never be released. The copy has no thread to return to, and ends with [`exit`].
+//!
+//! The original waits for the copy. One process of a family therefore computes at a time. A process with several
+//! jobs gives each of them a `Server`, which forks in its place.
+
+mod run_process;
+
+use std::io::{self, PipeWriter, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::ExitStatusExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use harness_env::Lock;
+use harness_env::real::HANGUP_THREAD;
+
+use crate::process::task;
+use crate::state::with_run;
+
+#[doc(hidden)]
+pub use crate::thread::os::{cpu_time, is_run_process};
+#[doc(hidden)]
+pub use run_process::{RunProcess, kill_with_parent};
+
+/// The thread of the run, and the one that waits for its end.
+const THREADS_MAX: usize = 2;
+/// How often [`has_at_most_threads`] looks for a thread that was joined, but that the kernel still lists.
+const LOOKS_MAX: usize = 100;
+
+/// The name of a thread that does not prevent a fork, because it works only while it holds [`AWAKE`].
+#[doc(hidden)]
+pub const BYSTANDER: &str = "bystander";
+/// See [`BYSTANDER`].
+#[doc(hidden)]
+pub static AWAKE: Lock<()> = Lock::new(());
+static IS_COPY: AtomicBool = AtomicBool::new(false);
+
+/// The two sides of [`fork`].
+#[derive(Debug)]
+pub enum Fork {
+    /// This process is the copy.
+    Child(Parent),
+    /// This process is the original, and the copy has ended with status 0 after this message.
+    Finished(Vec<u8>),
+    /// This process is the original, and the copy was killed or has failed.
+    Lost,
+}
+
+/// The process that waits for this one.
+#[derive(Debug)]
+pub struct Parent(PipeWriter);
+
+impl Parent {
+    /// Ends this process, and passes `message` to its parent.
+    pub fn finish(mut self, message: &[u8]) -> ! {
+        exit(i32::from(self.0.write_all(message).is_err()))
+    }
+}
+
+/// Copies this process. The original returns when the copy has ended, and the copy is killed if the
+/// original ends first. Call it from the director or from [`World::before`](crate::World::before),
+/// in a run without [`Config::allow_signals`](crate::Config::allow_signals).
+///
+/// # Errors
+/// The process has further threads, or the operating system refuses.
+pub fn fork() -> io::Result<Fork> {
+    let (mut reader, writer) = io::pipe()?;
+    let Some(child) = copy(THREADS_MAX)? else { return Ok(Fork::Child(Parent(writer))) };
+    drop(writer);
+    let mut message = Vec::new();
+    let is_complete = reader.read_to_end(&mut message).is_ok();
+    Ok(if has_succeeded(child) && is_complete { Fork::Finished(message) } else { Fork::Lost })
+}
+
+/// A copy of this process that answers over a connection. It is killed when this is dropped.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Server {
+    process: libc::pid_t,
+    /// The connection to it.
+    pub stream: UnixStream,
+}
+
+impl Server {
+    /// Copies this process outside of a run. The copy calls `serve`, and ends at the latest with the calling thread.
+    ///
+    /// # Errors
+    /// The process has another thread, or the operating system refuses.
+    pub fn start(serve: impl FnOnce(UnixStream)) -> io::Result<Server> {
+        has_at_most_threads(1);
+        let (stream, other) = UnixStream::pair()?;
+        let Some(process) = copy(1)? else {
+            drop(stream);
+            exit(catch_unwind(AssertUnwindSafe(|| serve(other))).is_err().into())
+        };
+        Ok(Server { process, stream })
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // SAFETY: the call takes no pointer, and the number is that of our child until we have waited for it.
+        unsafe { libc::kill(self.process, libc::SIGKILL) };
+        has_succeeded(self.process);
+    }
+}
+
+/// Returns whether this process is a copy. What it learns is then lost at its end.
+#[doc(hidden)]
+pub fn is_copy() -> bool {
+    IS_COPY.load(Ordering::Relaxed)
+}
+
+/// Leaks the tasks of some processes at the end of this run instead of dropping them. `select` gets the machine and
+/// the name of each process, and must accept only those that own nothing but memory.
+///
+/// A copy exits after its run anyway, and freeing an object makes the kernel copy the page that holds it.
+#[doc(hidden)]
+pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
+    task::leak(with_run(|state| {
+        state
+            .processes
+            .iter()
+            .map(|it| select(&state.machines[it.machine].name, &it.name))
+            .collect()
+    }));
+}
+
+/// Returns whether at most `limit` threads can hold a lock, after giving joined ones time to disappear.
+#[doc(hidden)]
+#[expect(clippy::disallowed_methods, reason = "no run is under way")]
+pub fn has_at_most_threads(limit: usize) -> bool {
+    // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.
+    for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > limit)) {
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    count_threads().is_ok_and(|it| it <= limit)
+}
+
+/// Counts the threads that can hold a lock.
+fn count_threads() -> io::Result<usize> {
+    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
+    let names = std::fs::read_dir("/proc/self/task")?.map(|task| name(task?));
+    let is_idle = |name: &String| [HANGUP_THREAD, BYSTANDER].contains(&name.trim());
+    Ok(names.filter(|it| !it.as_ref().is_ok_and(is_idle)).count())
+}
+
+/// Returns the number of the copy in the original, and `None` in the copy.
+fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
+    let threads = count_threads()?;
+    if threads > threads_max {
+        return Err(io::Error::other(format!("the process has {threads} threads")));
+    }
+    let (parent, _awake) = (std::process::id(), AWAKE.lock());
+    // SAFETY: the other threads wait for this one, for a hangup or for `AWAKE`, so they hold no lock and change no memory.
+    match unsafe { libc::fork() } {
+        ..0 => Err(io::Error::last_os_error()),
+        0 => {
+            // SAFETY: the call takes no pointer.
+            unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
+            if std::os::unix::process::parent_id() != parent {
+                exit(1);
+            }
+            IS_COPY.store(true, Ordering::Relaxed);
+            Ok(None)
+        }
+        child => Ok(Some(child)),
+    }
+}
+
+/// Waits for the end of a child.
+fn has_succeeded(child: libc::pid_t) -> bool {
+    wait_for(child).is_ok_and(|status| status.success())
+}
+
+fn wait_for(child: libc::pid_t) -> io::Result<ExitStatus> {
+    let mut status = 0;
+    // SAFETY: `status` is valid for the call.
+    while unsafe { libc::waitpid(child, &raw mut status, 0) } < 0 {
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    Ok(ExitStatus::from_raw(status))
+}
+
+/// Ends the process at once, also in the middle of a run. It drops nothing and flushes no buffer.
+pub fn exit(status: i32) -> ! {
+    // SAFETY: it only ends the process.
+    unsafe { libc::_exit(status) }
+}

@@ -1,0 +1,184 @@
+//! Starts, signals and inspects processes.
+
+use std::future::Future;
+use std::net::IpAddr;
+
+use harness_env::Env;
+
+use super::World;
+use crate::model::exit::Exit;
+use crate::model::fault::Fault;
+use crate::model::ids::ProcessId;
+use crate::model::record::ComponentState;
+use crate::posix::{environment, jobs};
+use crate::process::handle::Process;
+use crate::process::lifecycle::{Program, end_process, start_process};
+use crate::state::process::{RunState, Series};
+use crate::state::{current, with_run};
+
+impl World {
+    /// Starts a program at the address of a machine.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn start<F>(
+        &self,
+        machine: &str,
+        name: &str,
+        program: impl FnOnce(Env) -> F + Send + 'static,
+    ) -> Process
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let ip = self.ip(machine);
+        self.start_at(machine, name, ip, program)
+    }
+
+    /// Starts a program at a pod address of a machine. No other process can have the address. On a
+    /// machine without power, the process ends at once.
+    ///
+    /// # Panics
+    /// If there is no such machine, or the address belongs to another machine or is in use.
+    pub fn start_at<F>(
+        &self,
+        machine: &str,
+        name: &str,
+        ip: IpAddr,
+        program: impl FnOnce(Env) -> F + Send + 'static,
+    ) -> Process
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        start_process(machine, name, ip, Series::Main, Box::new(|env| Box::pin(program(env))))
+    }
+
+    /// As [`World::start`], but counts the incarnations of `name` apart from those of other starts. The process
+    /// therefore changes no random number of a later one with the same name.
+    ///
+    /// # Panics
+    /// If there is no such machine.
+    pub fn start_aside<F>(
+        &self,
+        machine: &str,
+        name: &str,
+        program: impl FnOnce(Env) -> F + Send + 'static,
+    ) -> Process
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let ip = self.ip(machine);
+        start_process(machine, name, ip, Series::Aside, Box::new(|env| Box::pin(program(env))))
+    }
+
+    /// Starts a container at the address that another process holds for its pod.
+    #[doc(hidden)]
+    pub fn start_in_pod(&self, machine: &str, name: &str, ip: IpAddr, program: Program) -> Process {
+        start_process(machine, name, ip, Series::InPod, program)
+    }
+
+    /// Kills a process (`SIGKILL`). The kernel closes its sockets.
+    pub fn kill(&self, process: &Process) {
+        if process.is_alive() {
+            with_run(|state| state.record_fault(Fault::Point("kill".into()), 1));
+            end_process(process.key(), Exit::Killed);
+        }
+    }
+
+    /// Completes the process's [`Env::terminated`](harness_env::Env::terminated), or kills it if it has never called that.
+    #[doc(hidden)]
+    pub fn terminate(&self, process: &Process) {
+        match with_run(|state| state.processes[process.key()].termination.clone()) {
+            Some(handler) => _ = handler.send_replace(true),
+            None => self.kill(process),
+        }
+    }
+
+    /// Pauses a process (`SIGSTOP`). Its kernel still acknowledges packets.
+    pub fn pause(&self, process: &Process) {
+        jobs::note_stop(process.key());
+        with_run(|state| {
+            if let Some(process) = state.process_mut(process.key())
+                && process.run_state == RunState::Running
+            {
+                process.run_state = RunState::Paused;
+                let (machine, name) = (process.machine, process.name.clone());
+                state.record_state(machine, &name, ComponentState::Paused);
+            }
+        });
+    }
+
+    /// Returns whether a process is paused.
+    pub fn is_paused(&self, process: &Process) -> bool {
+        with_run(|state| {
+            state.process(process.key()).is_some_and(|it| it.run_state == RunState::Paused)
+        })
+    }
+
+    /// Resumes a paused process (`SIGCONT`).
+    pub fn resume(&self, process: &Process) {
+        let parked = with_run(|state| match state.process_mut(process.key()) {
+            Some(process) if process.run_state == RunState::Paused => {
+                process.run_state = RunState::Running;
+                let parked = std::mem::take(&mut process.parked);
+                let (machine, name) = (process.machine, process.name.clone());
+                state.record_state(machine, &name, ComponentState::Running);
+                parked
+            }
+            _ => Vec::new(),
+        });
+        for waker in parked {
+            waker.wake();
+        }
+    }
+
+    /// Lets the TCP reads of `process` return only a part of what has arrived.
+    #[doc(hidden)]
+    pub fn split_reads(&self, process: &Process) {
+        with_run(|state| state.processes[process.key()].split_reads());
+    }
+
+    /// Lets the tasks of `process` yield at tokio's locks and channels even if these are ready.
+    #[doc(hidden)]
+    pub fn yield_at_locks(&self, process: &Process) {
+        with_run(|state| state.processes[process.key()].yield_at_locks());
+    }
+
+    /// Lets the seed decide the order of the ready tasks of `process`.
+    #[doc(hidden)]
+    pub fn shuffle_tasks(&self, process: &Process) {
+        with_run(|state| state.processes[process.key()].shuffle_tasks());
+    }
+
+    /// Makes `std::env::vars` include these variables while a process runs.
+    ///
+    /// # Panics
+    /// If the run shares its process with other tests.
+    #[doc(hidden)]
+    pub fn list_variables(&self, process: usize, variables: &[(String, String)]) {
+        environment::list(ProcessId(process), variables);
+    }
+
+    /// Returns whether the running process was killed in the middle of this poll.
+    #[doc(hidden)]
+    pub fn is_caller_dead(&self) -> bool {
+        current::is_dead()
+    }
+
+    /// Returns the [id](crate::Process::id) of the running process, or `None` in the director.
+    #[doc(hidden)]
+    pub fn current_process(&self) -> Option<usize> {
+        current::process().map(|id| id.0)
+    }
+
+    /// Returns whether a process has ever had a TCP socket.
+    #[doc(hidden)]
+    pub fn has_used_tcp(&self, process: usize) -> bool {
+        with_run(|state| state.processes[ProcessId(process)].next_socket > 0)
+    }
+
+    /// Returns whether a process survives [`World::terminate`] for a while.
+    #[doc(hidden)]
+    pub fn handles_termination(&self, process: usize) -> bool {
+        with_run(|state| state.processes[ProcessId(process)].termination.is_some())
+    }
+}

@@ -1,0 +1,158 @@
+//! Tells the director when a process has sent, received or synced, so that it can inject a fault there.
+//!
+//! The listener runs inside the process's call. Async code cannot be suspended there, so it continues
+//! up to its next socket, timer or channel even if the listener stops its process. See
+//! [`IoEvent::can_stop`].
+
+use std::cell::{Cell, RefCell};
+use std::future::{pending, poll_fn};
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use super::process::is_running;
+use super::{current, postponed, with_state};
+use crate::fabric::hairpin;
+use crate::model::ids::ProcessId;
+use crate::thread::handoff::is_serving_job;
+
+/// The number of bytes in [`Message::head`].
+const HEAD_SIZE: usize = 512;
+
+/// The kind of an [`IoEvent`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Operation {
+    Write,
+    Read,
+    Sync,
+    /// A real file is about to be created, written, renamed or removed.
+    FileChange,
+}
+
+/// A call that has just succeeded, or an imminent file change.
+pub struct IoEvent {
+    pub process: usize,
+    pub operation: Operation,
+    /// `None` for a file operation.
+    pub message: Option<Message>,
+    /// Whether a kill or a pause would stop the code at this call. That is true for blocking jobs,
+    /// real programs and the simulated disk.
+    pub can_stop: bool,
+}
+
+/// What was read from or written to a socket.
+pub struct Message {
+    pub peer: usize,
+    /// Whether the process opened the connection. For UDP, whether it is the sender.
+    pub is_client: bool,
+    pub is_datagram: bool,
+    /// The addresses of the sender and the receiver.
+    pub flow: [SocketAddr; 2],
+    pub size: usize,
+    /// The first bytes.
+    pub head: Vec<u8>,
+}
+
+type Listener = Rc<dyn Fn(IoEvent)>;
+
+thread_local! {
+    static HAS_LISTENER: Cell<bool> = const { Cell::new(false) };
+    static LISTENER: RefCell<Option<Listener>> = const { RefCell::new(None) };
+    static PENDING: Cell<Option<IoEvent>> = const { Cell::new(None) };
+}
+
+pub(crate) fn set_listener(listener: Option<Listener>) {
+    HAS_LISTENER.set(listener.is_some());
+    drop(LISTENER.replace(listener));
+}
+
+/// The socket of a transfer.
+#[derive(Clone, Copy)]
+pub(crate) struct Channel {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
+    pub is_client: bool,
+    pub is_datagram: bool,
+}
+
+/// Records a transfer for [`deliver`].
+#[inline(always)]
+pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel, bytes: &[u8]) {
+    if HAS_LISTENER.get()
+        && !bytes.is_empty()
+        && let Some(Some(peer)) =
+            with_state(|state| state.scopes.owner(channel.peer, &state.holders))
+    {
+        let mut flow = [channel.local, channel.peer].map(hairpin::resolve_socket);
+        if operation == Operation::Read {
+            flow.reverse();
+        }
+        let message = Message {
+            peer: peer.0,
+            is_client: channel.is_client,
+            is_datagram: channel.is_datagram,
+            flow,
+            size: bytes.len(),
+            head: bytes[..bytes.len().min(HEAD_SIZE)].to_vec(),
+        };
+        let can_stop = can_stop();
+        PENDING.set(Some(IoEvent {
+            process: process.0,
+            operation,
+            message: Some(message),
+            can_stop,
+        }));
+    }
+}
+
+fn can_stop() -> bool {
+    current::is_driving() || is_serving_job()
+}
+
+/// Reports a sync of the simulated disk. The caller then awaits [`stop_if_interrupted`].
+pub(crate) fn report_sync(process: ProcessId) {
+    report_event(IoEvent {
+        process: process.0,
+        operation: Operation::Sync,
+        message: None,
+        can_stop: true,
+    });
+}
+
+pub(crate) fn report(process: ProcessId, operation: Operation) {
+    report_event(IoEvent { process: process.0, operation, message: None, can_stop: can_stop() });
+}
+
+fn report_event(event: IoEvent) {
+    PENDING.set(HAS_LISTENER.get().then_some(event));
+    deliver();
+}
+
+/// Passes the recorded event to the listener. No socket may be borrowed, because a kill closes them.
+#[inline(always)]
+pub(crate) fn deliver() {
+    if HAS_LISTENER.get()
+        && let Some(event) = PENDING.take()
+    {
+        call_listener(event);
+    }
+}
+
+fn call_listener(event: IoEvent) {
+    let Some(listener) = LISTENER.with_borrow(Option::clone) else { return };
+    current::as_world(|| listener(event));
+    if let Some(process) = current::process().filter(|process| !is_running(*process)) {
+        postponed::postpone(process);
+    }
+}
+
+/// Never returns if the listener has killed the caller, and waits while it has paused the caller.
+pub(crate) async fn stop_if_interrupted() {
+    if !postponed::is_postponed() || current::process().is_none_or(is_running) {
+        return;
+    }
+    if current::is_dead() {
+        pending().await
+    } else {
+        poll_fn(|cx| postponed::poll_paused(cx)).await
+    }
+}
