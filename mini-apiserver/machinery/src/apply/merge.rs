@@ -88,7 +88,11 @@ fn merge_items<'a>(
 }
 
 /// Removes the fields in `last`, which a client applied before, unless they are in `owned`.
+///
+/// A map or list that loses its last part becomes null, as in `RemoveItems` of structured-merge-diff. A custom
+/// resource's schema then rejects it, unless the field is nullable or has a default.
 pub fn prune(shape: Shape<'_>, value: &mut Value, last: Part<'_>, owned: Option<Part<'_>>) {
+    let had_parts = !is_empty(value);
     if let Parts::Items(list) = shape.parts(value)
         && let Value::Array(items) = value
     {
@@ -115,6 +119,9 @@ pub fn prune(shape: Shape<'_>, value: &mut Value, last: Part<'_>, owned: Option<
                 prune(shape, value, last, owned);
             }
         }
+    }
+    if had_parts && is_empty(value) {
+        *value = Value::Null;
     }
 }
 
