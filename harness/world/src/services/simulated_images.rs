@@ -16,6 +16,7 @@ use super::network::directory::Directory;
 use super::network::routes::Routes;
 use super::network::streams::serve_routes;
 use super::pods::api_use::Api;
+use super::pods::attachments::Attachments;
 use super::pods::container::{self, Container, Spec};
 use super::pods::mechanisms::Mechanisms;
 use super::pods::memory::NodeMemory;
@@ -60,6 +61,7 @@ pub struct Images {
     pub(crate) scenario: Scenario,
     pub(crate) mechanisms: Mechanisms,
     pub(crate) registry: Registry,
+    pub(crate) attachments: Arc<Attachments>,
     pub(crate) webhooks: Option<Webhooks>,
     /// What the workers know, if the cluster has no mesh.
     pub(crate) directory: Option<Arc<Directory>>,
@@ -98,6 +100,7 @@ impl Images {
             mechanisms,
             scenario: scenario.clone(),
             registry: Registry::default(),
+            attachments: Attachments::new(topology, scenario),
             apiserver: topology.api(),
             release: topology.release,
             database: topology.database.port(port::WEB),

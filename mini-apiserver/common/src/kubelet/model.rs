@@ -33,6 +33,11 @@ pub trait Model: Send + Sync {
     /// Kills what still runs of a pod.
     fn remove_pod(&self, pod: &str);
 
+    /// Returns when the volume of a bound claim is attached to the node.
+    fn attach(&self, _claim: Value) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Fetches the image of a container, unless the node has it and its pull policy allows that.
     ///
     /// # Errors

@@ -29,6 +29,7 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(50);
 const QUARANTINE: Duration = Duration::from_secs(60);
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
+const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 
 /// The state of all nodes.
@@ -153,6 +154,9 @@ async fn sync(
         context.client.patch_merge(&format!("/api/v1/nodes/{name}"), &patch).await?;
         return Ok(Some(PERIOD));
     }
+    if !health.is_ready && taints.iter().any(|taint| taint["key"] == OUT_OF_SERVICE) {
+        collect_terminating(&context, &pods).await?;
+    }
     let now = context.now();
     let taints: Vec<Value> = taints.into_iter().filter(|it| it["effect"] == "NoExecute").collect();
     let tainted_since = (!taints.is_empty()).then(|| health.tainted_since.unwrap_or(now));
@@ -186,6 +190,19 @@ async fn sync(
         );
     }
     Ok(Some(PERIOD))
+}
+
+/// Removes the deleted pods of an out-of-service node without waiting for its kubelet (`gcTerminating` in
+/// pkg/controller/podgc).
+async fn collect_terminating(context: &Context, pods: &[&Value]) -> Result<(), Error> {
+    for pod in pods.iter().filter(|pod| accessors::is_terminating(pod)) {
+        if !accessors::is_finished(pod) {
+            let fail = |pod: &mut Value| pod["status"]["phase"] = "Failed".into();
+            pod_status::update(&context.client, pod, fail).await?;
+        }
+        pod_status::delete(&context.client, pod, Some(0)).await?;
+    }
+    Ok(())
 }
 
 /// Returns the condition `Ready`; null if there is none.

@@ -93,13 +93,15 @@ impl Run<'_> {
             let Some(state) = pod.at(period.0) else { continue };
             let probe = reports(kinds::POD_UNHEALTHY, (pod.ready_since(period.0), period.0))
                 .find(|it| field(it, "probe") == "readiness");
+            let failed_mount = reports(kinds::POD_MOUNT_FAILED, period).next();
             let (kind, detail) = match (kind, probe) {
                 (Kind::Unscheduled | Kind::Starting, _) if period.1 - period.0 < ROUTINE => {
                     continue;
                 }
-                (Kind::Starting, _) if reports(kinds::POD_MOUNT_FAILED, period).count() > 0 => {
-                    (Kind::MountFailing, "")
-                }
+                (Kind::Starting, _) if failed_mount.is_some() => (
+                    Kind::MountFailing,
+                    failed_mount.map_or("", |event| field(event, meta::DETAIL)),
+                ),
                 (Kind::NotReady, Some(event)) => (kind, field(event, meta::DETAIL)),
                 // The rest of kube-scheduler's message is about preemption.
                 (Kind::Unschedulable, _) => (kind, state.message.split(". ").next().unwrap_or("")),

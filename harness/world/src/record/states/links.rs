@@ -162,7 +162,9 @@ impl Run<'_> {
                 own(&[Kind::RoutesMissing, Kind::ProbeKills], (at, fact.end))
                     .otherwise(|| throttled)
             }),
-            Kind::MountFailing => hung("secrets").otherwise(|| hung("configmaps")),
+            Kind::MountFailing => hung("secrets")
+                .otherwise(|| hung("configmaps"))
+                .otherwise(|| self.attached_elsewhere(pod, at)),
             Kind::PullFailing => {
                 let image = pod.at(at).map_or("", |it| &it.image);
                 let faults = self.facts.find(&[Kind::InForce], start, |step| {
@@ -196,6 +198,18 @@ self.acts_on(step, node)
                 self.last_exit(n, (pod.created(), at)).otherwise(|| self.origin(pod))
             }
             _ => Vec::new(),
+        }
+    }
+
+    /// Returns why another node has a pod's volume: that node is lost, or the pod was created while it was in use.
+    fn attached_elsewhere(&self, pod: &Pod, at: f64) -> Vec<Id> {
+        let reports = self.records.events(kinds::POD_MOUNT_FAILED);
+        let mut own = reports.filter(|(time, event)| *time >= at && field(event, "pod") == pod.key);
+        match own.find_map(|(_, event)| event.fields.get("attached_to")) {
+            Some(node) => {
+                self.facts.of(&[Kind::NodeLost], node, (at, at)).otherwise(|| self.origin(pod))
+            }
+            None => Vec::new(),
         }
     }
 

@@ -5,11 +5,13 @@
 //! * `api_use`: requests to the apiservers
 //! * `dns`, `webhook`: the programs of these roles
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
+//! * `attachments`: which worker can mount a single-writer volume
 //! * `real_pods`, `occupants`, `real_call`, `name_query`: calls and look-ups at pods with real programs
 //! * `mechanisms`: which optional cluster mechanisms a scenario needs
 //! * `template`: how the keys reach a pod
 
 pub mod api_use;
+pub mod attachments;
 pub mod breaker;
 pub mod channels;
 pub mod container;

@@ -211,6 +211,11 @@ impl Model for SharedModel {
         removed.iter().flat_map(|pod| pod.runs.values()).for_each(|run| run.kill());
     }
 
+    fn attach(&self, claim: Value) -> BoxFuture<'static, ()> {
+        let node = self.0.worker.host.name.clone();
+        Box::pin(self.0.images.attachments.clone().wait(self.0.world, node, claim))
+    }
+
     fn pull(&self, pod: &Value, container: &Value) -> Result<(), String> {
         let (image, policy) = (text(container, "/image"), text(container, "/imagePullPolicy"));
         let (images, worker) = (&self.0.images, &self.0.worker.host.name);

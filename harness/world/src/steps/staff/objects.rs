@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use apimachinery::manifest;
-use apimachinery::patch::without_nulls;
+use apimachinery::patch::without_cleared;
 use apimachinery::selector::Selector as Labels;
 use futures_util::future::try_join_all;
 use harness_scenario::internal::describe_object;
@@ -178,8 +178,11 @@ impl ClusterStaff {
             let mut response = self.api.patch(&url, media_type, patch).await;
             // Plain `kubectl apply` accepts a custom resource with empty YAML keys.
             let is_invalid = response.as_ref().is_err_and(|error| error.code() == Some(422));
-            if creates && is_invalid && without_nulls(patch) != *patch {
-                response = self.api.patch(&url, media_type, &without_nulls(patch)).await;
+            if creates && is_invalid {
+                let plain = without_cleared(patch, found.as_ref().unwrap_or(&Value::Null));
+                if plain != *patch {
+                    response = self.api.patch(&url, media_type, &plain).await;
+                }
             }
             match response {
                 Err(error) if matches!(error.code(), Some(400 | 413 | 415 | 422)) => {

@@ -4,6 +4,7 @@ use apimachinery::selector::Selector;
 use harness_scenario::internal::manifests::{InstalledWorkload, main_container};
 use harness_scenario::platform::Keys;
 use harness_scenario::{Action, ChangeAction};
+use mini_apiserver::common::controller::claims;
 use mini_apiserver::kubelet::repository;
 use mini_apiserver::rest_client::accessors::{self, items, number, text};
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use super::ClusterStaff;
 use super::execute::{DEPLOY_MAX, POLL};
 use super::objects::{STRATEGIC, Written};
 use crate::base::retry::{RETRY_LIMIT, given_up, retry};
+use crate::services::pods::attachments::FAILED_ATTACH;
 use crate::services::pods::model::settings_annotation;
 
 impl ClusterStaff {
@@ -163,12 +165,29 @@ impl ClusterStaff {
             let mut all = items(object, "/status/conditions").iter();
             all.find(|it| it["type"] == kind)?["message"].as_str().map(str::to_owned)
         };
-        let why = statuses.into_iter().flatten().find_map(waiting);
+        let why = self.failed_attachment(object).await;
+        let why = why.or_else(|| statuses.into_iter().flatten().find_map(waiting));
         let why = why.or_else(|| {
             ["PodScheduled", "Ready", "ReplicaFailure"].into_iter().find_map(condition)
         });
         let name = harness_scenario::internal::describe_object(workload);
         format!("{name} does not become ready: {}", why.unwrap_or("it lacks pods".to_owned()))
+    }
+
+    /// Says which volume keeps a pod from getting its sandbox. Only its Events have the error.
+    async fn failed_attachment(&self, pod: &Value) -> Option<String> {
+        let has_sandbox = pod["status"]["podIP"].is_string();
+        if has_sandbox || claims::of(pod).next().is_none() {
+            return None;
+        }
+        let path = format!("/api/v1/namespaces/{}/events", accessors::namespace(pod));
+        let events = self.api.list(&path).await.ok()?;
+        let event = items(&events, "/items").iter().rfind(|event| {
+            event["reason"] == FAILED_ATTACH
+                && event["involvedObject"]["uid"] == accessors::uid(pod)
+        })?;
+        let name = accessors::name(pod);
+        Some(format!("pod {name} waits for a ReadWriteOnce volume: {}", text(event, "/message")))
     }
 }
 

@@ -117,7 +117,7 @@ pub(super) async fn check_config(
     check_user(pod, container)
 }
 
-/// Returns the files of a pod, or why each of its volumes is not ready.
+/// Returns the files of a pod, or why each of its volumes is not ready. It waits while a volume is attached elsewhere.
 pub(super) async fn mount(node: &Node, pod: &Value) -> Result<Files, Vec<String>> {
     let mut errors = Vec::new();
     let used = used_volumes(pod);
@@ -126,7 +126,12 @@ pub(super) async fn mount(node: &Node, pod: &Value) -> Result<Files, Vec<String>
     {
         let why = match get(node, pod, "persistentvolumeclaims", &name).await {
             Ok(claim) if accessors::is_terminating(&claim) => "PVC is being deleted".to_string(),
-            Ok(claim) if claims::is_bound(&claim) => continue,
+            Ok(claim) if claims::is_bound(&claim) => {
+                if let Some(model) = node.runtime.model() {
+                    model.attach(claim).await;
+                }
+                continue;
+            }
             Ok(_) => "PVC is not bound".to_string(),
             Err(error) => format!("failed to fetch PVC from API server: {}", error.message()),
         };
