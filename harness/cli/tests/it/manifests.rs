@@ -1,5 +1,8 @@
 //! Scenarios with manifests.
 
+mod import;
+mod volumes;
+
 use test_support::requires;
 
 use super::program::{anatomy, assert_rejected};
@@ -33,6 +36,24 @@ fn custom_resource_may_have_empty_keys() {
     let shop = Shop::with("empty-keys", &(definition + &farm + &delete));
     let text = shop.prints("run", &[], &["all objectives met"]);
     assert!(!text.contains("no such object") && !text.contains("is invalid"), "{text}");
+}
+
+#[test]
+fn step_can_empty_a_map_of_a_custom_resource() {
+    let definition = apply(
+        "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: farms.example.com},\n\
+         spec: {group: example.com, scope: Namespaced, names: {kind: Farm, plural: farms}, versions: [{name: v1,\n\
+         served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object,\n\
+         properties: {pens: {type: object, additionalProperties: {type: string}}}}}}}}]}}",
+    );
+    let farms = [(10, "{a: b}"), (20, "{}"), (30, "{a: b}"), (40, "null")].map(|(second, pens)| {
+        let head = "apiVersion: example.com/v1, kind: Farm, metadata: {name: one}";
+        let action = format!("action = 'apply'\nmanifest = '{{{head}, spec: {{pens: {pens}}}}}'");
+        step(&format!("12:00:{second}"), &action)
+    });
+    let shop = Shop::with("emptied-map", &(definition + &farms.concat()));
+    let text = shop.prints("run", &[], &["all objectives met"]);
+    assert!(!text.contains("no effect") && !text.contains("is invalid"), "{text}");
 }
 
 #[test]

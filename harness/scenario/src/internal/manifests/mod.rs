@@ -1,5 +1,6 @@
 //! The objects that a scenario installs, and the services that they are.
 
+mod databases;
 mod ports;
 mod resources;
 mod webhooks;
@@ -11,6 +12,7 @@ use std::path::PathBuf;
 use apimachinery::{items, manifest};
 use serde_json::Value;
 
+pub use databases::VolatileData;
 pub(crate) use ports::{PROBES, port_warnings};
 pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;

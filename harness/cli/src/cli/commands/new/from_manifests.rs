@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests, main_container};
 use harness_scenario::{Scenario, escape};
 use serde_json::Value;
 
@@ -12,6 +12,8 @@ use super::prerequisites;
 use crate::cli::error::CliError;
 
 const WORKERS_MIN: usize = 3;
+/// The guess for `start-time`, in seconds. Instant starts would hide missing probes and replicas.
+const START_SECONDS: u64 = 10;
 
 const FRAME: &str = r#"literal-manifests = true
 pair-budget = 200
@@ -89,10 +91,12 @@ pub(super) fn scenario(
     }
     text += "\n# These calls were guessed from addresses in the manifests. Check them, and set \
              each service's CPU cost\n\
-             # per request. A service ignores failures of its `optional-calls`.\n";
+             # per request and the time that a new container needs before it serves.\n\
+             # A service ignores failures of its `optional-calls`.\n";
     for workload in read.manifests.workloads.iter().filter(|workload| workload.route.is_some()) {
         text +=
             &format!("[[service]]\nname = \"{}\"\ncpu-per-request = \"1ms\"\n", workload.service);
+        text += &start_time(main_container(read.template(workload), &workload.name));
         for (key, calls) in [("calls", &guesses.calls), ("optional-calls", &guesses.optional_calls)]
         {
             text.extend(
@@ -108,10 +112,28 @@ pub(super) fn scenario(
         workers.max(200)
     );
     parse(&text)?;
-    let warnings = read.manifests.warnings.iter().map(|it| format!("warning: {it}"));
+    let warnings = read.manifests.warnings.iter().cloned().chain(read.manifests.data_warnings());
+    let warnings = warnings.map(|warning| format!("warning: {warning}"));
     notes
         .extend(warnings.chain(guesses.describe(&read)).map(|line| escape::terminal(&line) + "\n"));
     Ok(text)
+}
+
+/// Returns the line with a container's `start-time`. The real container starts before its probes would kill it.
+fn start_time(container: &Value) -> String {
+    let mut probes = ["startupProbe", "livenessProbe"].into_iter();
+    if let Some(name) = probes.find(|name| container[name].is_object()) {
+        // Kubernetes takes 0 for the default.
+        let number = |field: &str| container[name][field].as_u64().filter(|number| *number > 0);
+        let retries = number("failureThreshold").unwrap_or(3) - 1;
+        let killed_after = number("initialDelaySeconds").unwrap_or(0)
+            + retries * number("periodSeconds").unwrap_or(10);
+        if killed_after <= START_SECONDS {
+            let seconds = killed_after.saturating_sub(1);
+            return format!("start-time = \"{seconds}s\" # its {name} allows no more\n");
+        }
+    }
+    format!("start-time = \"{START_SECONDS}s\"\n")
 }
 
 /// Manifests with an index of their objects.

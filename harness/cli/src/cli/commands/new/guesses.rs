@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_scenario::internal::manifests::InstalledWorkload;
 use serde_json::Value;
 
+use super::addresses::{add_texts, hosts};
 use super::from_manifests::Application;
 
 /// The journeys of a file. More would make each run slow.
@@ -49,7 +50,7 @@ impl<'m> Guesses<'m> {
             let mut seen = BTreeSet::from([caller.service.as_str()]);
             let callees = hosts(application, caller).into_iter();
             let callees = callees.filter_map(|host| {
-                by_host.get(host)?.iter().min_by_key(|it| it.namespace != caller.namespace)
+                by_host.get(host.as_str())?.iter().min_by_key(|it| it.namespace != caller.namespace)
             });
             for to in callees.map(|it| it.service.as_str()).filter(|to| seen.insert(to)) {
                 let (from, is_optional) = (caller.service.as_str(), has_part(to, TELEMETRY));
@@ -137,45 +138,6 @@ impl<'m> Guesses<'m> {
         }));
         lines
     }
-}
-
-/// Adds the texts in a value that lie below one of the fields `below`; all of them if there are no such fields.
-fn add_texts<'v>(value: &'v Value, below: &[&str], texts: &mut Vec<&'v str>) {
-    match value {
-        Value::String(text) if below.is_empty() => texts.push(text),
-        Value::Array(items) => items.iter().for_each(|item| add_texts(item, below, texts)),
-        Value::Object(fields) => fields.iter().for_each(|(name, field)| {
-            add_texts(field, if below.contains(&name.as_str()) { &[] } else { below }, texts);
-        }),
-        _ => {}
-    }
-}
-
-/// Returns the host names in the settings of a workload, without their domains.
-fn hosts<'m>(application: &Application<'m>, workload: &InstalledWorkload) -> Vec<&'m str> {
-    let pod = &application.template(workload)["spec"];
-    let (mut texts, mut maps) = (Vec::new(), Vec::new());
-    add_texts(&pod["containers"], &["value", "args", "command"], &mut texts);
-    add_texts(pod, &["configMap", "configMapRef"], &mut maps);
-    let map = |name: &str| {
-        application
-            .find("ConfigMap", &workload.namespace, name)
-            .map_or(&Value::Null, |it| &it["data"])
-    };
-    maps.into_iter().for_each(|name| add_texts(map(name), &[], &mut texts));
-    // A ConfigMap can have the addresses of all services, of which a variable takes one.
-    let variables = pod["containers"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|it| it["env"].as_array())
-        .flatten();
-    let keys = variables.map(|it| &it["valueFrom"]["configMapKeyRef"]);
-    texts.extend(keys.filter_map(|it| map(it["name"].as_str()?)[it["key"].as_str()?].as_str()));
-    let words = texts
-        .into_iter()
-        .flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c)));
-    words.filter_map(|word| word.split('.').next()).collect()
 }
 
 /// Returns the selectors of the Services that can be reached from outside the cluster.

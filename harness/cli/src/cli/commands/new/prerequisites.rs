@@ -150,11 +150,12 @@ pub(super) fn missing_objects(application: &Application, workers: usize) -> Stri
         let (version, mut object) = match *kind {
             "ConfigMap" => ("v1", json!({ "data": data })),
             "Secret" => ("v1", json!({ "stringData": data })),
+            // Nothing says that the real claim limits its pods to one node.
             "PersistentVolumeClaim" => {
                 let resources = json!({ "requests": { "storage": "1Gi" } });
                 (
                     "v1",
-                    json!({ "spec": { "accessModes": ["ReadWriteOnce"], "resources": resources } }),
+                    json!({ "spec": { "accessModes": ["ReadWriteMany"], "resources": resources } }),
                 )
             }
             "PriorityClass" => ("scheduling.k8s.io/v1", json!({ "value": 0 })),
