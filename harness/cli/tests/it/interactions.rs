@@ -1,5 +1,9 @@
 //! `anatomy interactions` with the simulator.
 
+mod application;
+mod findings;
+mod worse;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -67,12 +71,13 @@ fn cluster_that_does_not_start_has_status_2() {
 fn unhealthy_scenario_and_wrong_options_have_status_2() {
     let folder = Folder::new("interactions");
     let (small, cache) = (folder.path("small.toml"), folder.path("cache"));
+    folder.write("other.json", "{}");
     for (option, expected) in [
         ("--set=power-loss=on", "unhealthy without injected faults: its severity is at least"),
         ("--only=kil", "did you mean `kill`?"),
         ("--fail-on=new", "--against"),
         ("--against=missing.json", "--against missing.json"),
-        (&format!("--against={small}"), "not a result of"),
+        (&format!("--against={}", folder.path("other.json")), "not a result of"),
         (&format!("--junit={small}"), "refusing to overwrite"),
         ("--window=5s", "from 10s to 1h"),
         ("--gap=1500ms", "whole seconds"),
@@ -200,14 +205,20 @@ fn result_of_an_earlier_release_is_rechecked_but_cannot_show_what_is_new() {
     assert!(folder.output(&format!("{check} --skip kill"), 2).contains("no candidate is selected"));
 }
 
-#[test]
-#[ignore = "slow"]
-fn stored_result_with_manifests_shows_what_is_fixed() {
+/// Returns the fragile shop with the result that release 0.5.0 wrote for it.
+fn stored_shop() -> Folder {
     let folder = Folder::new("old-against");
     for name in ["fragile-shop.toml", "fragile-shop.yaml", "against.json"] {
         let stored = format!("{}/tests/stored/0be81dd9/{name}", env!("CARGO_MANIFEST_DIR"));
         std::fs::copy(stored, folder.path(name)).expect(name);
     }
+    folder
+}
+
+#[test]
+#[ignore = "slow"]
+fn stored_result_with_manifests_shows_what_is_fixed() {
+    let folder = stored_shop();
     let check = "--only rollout:api --no-fixes --against against.json --fail-on new";
     assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
     replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
@@ -260,7 +271,7 @@ fn hardening_tutorial_prints_what_it_shows() {
             .env("ANATOMY_STATE", folder.path(""))
             .output()
             .expect("a shell");
-        let status = i32::from(line.contains("--fail-on new"));
+        let status = i32::from(line.contains("--fail-on worse"));
         assert_eq!(output.status.code(), Some(status), "{line}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     });

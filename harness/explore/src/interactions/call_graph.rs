@@ -19,6 +19,11 @@ pub(super) enum Need {
 #[derive(Clone)]
 pub(super) struct CallGraph(Vec<Hop>);
 
+/// Whether a journey can notice what happens to a service, also through DNS, a webhook or a probe.
+pub(super) fn is_reached(scenario: &Scenario, calls: &Calls, service: &str) -> bool {
+    scenario.workload.journeys.iter().any(|journey| calls.can_reach(&[service], &journey.name))
+}
+
 impl CallGraph {
     pub fn of(scenario: &Scenario, settings: &Settings) -> Self {
         let calls = Calls::of(scenario, settings);

@@ -60,6 +60,9 @@ pub struct Candidate {
     /// The role that replaces `target` in the steps.
     #[serde(skip)]
     pub(super) role: Option<String>,
+    /// Whether nobody would do it in production. Such a candidate is paired only on request.
+    #[serde(skip)]
+    pub is_contrived: bool,
 }
 
 /// What a candidate acts on.
@@ -72,6 +75,19 @@ pub(super) enum Subject {
 }
 
 impl Candidate {
+    /// Returns a candidate outside of a search.
+    pub(super) fn of(kind: &str, target: &str, steps: Steps) -> Self {
+        Candidate {
+            kind: kind.to_owned(),
+            target: target.to_owned(),
+            subject: Subject::Other,
+            disruption: Disruption::of(&steps[0].1, None),
+            steps,
+            role: None,
+            is_contrived: false,
+        }
+    }
+
     /// Returns `KIND:TARGET`, or only the kind if it has no target.
     pub fn name(&self) -> String {
         match self.target.as_str() {
@@ -140,7 +156,16 @@ pub(super) fn all(stage: &Stage) -> Vec<Candidate> {
             }
             let action = &steps[0].1;
             let disruption = Disruption::of(action, first_target(stage, action).as_ref());
-            all.push(Candidate { kind, target, subject, steps, disruption, role: None });
+            let is_contrived = disruption == Disruption::Cordon;
+            all.push(Candidate {
+                kind,
+                target,
+                subject,
+                steps,
+                disruption,
+                role: None,
+                is_contrived,
+            });
         }
     }
     let kinds = distinct(all.iter().map(|it| it.kind.clone()));

@@ -145,7 +145,7 @@ impl Confirmation<'_, '_> {
         })
     }
 
-    fn weakness(
+    pub(super) fn weakness(
         &self,
         experiment: Experiment<'_>,
         pair: Option<&Finding>,
@@ -161,6 +161,7 @@ impl Confirmation<'_, '_> {
             timing: stage.timing,
             threshold,
             loss: sample.loss(),
+            blocked: None,
         };
         let mechanism = pair.and_then(|it| it.mechanism.as_ref());
         let comparison = self.base.map(|it| it.compare(self.runner, &case, &sample)).transpose()?;
@@ -183,6 +184,7 @@ impl Confirmation<'_, '_> {
             replay: self.replay(candidates, &file, own)?,
             file,
             candidates: candidates.to_vec(),
+            has_violation: sample.has_violation(),
         })
     }
 

@@ -7,6 +7,7 @@ use harness_scenario::internal::lists::{distinct, group_by};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{Reference, State, StateClass, StateKind};
 
+use super::call_graph;
 use super::stage::Stage;
 use super::weakness::Point;
 use crate::causes::mechanism::Mechanism;
@@ -14,6 +15,7 @@ use crate::runs::RunSummary;
 
 /// The number of state kinds that a description names.
 const KINDS_MAX: usize = 2;
+const RECOVERED_RATIO: f64 = 0.9;
 
 /// Returns the harmful states that failed requests refer to, directly or not, the longest first. Without any,
 /// returns the failed requests themselves.
@@ -77,15 +79,18 @@ pub(super) fn describe(run: &RunSummary) -> Vec<String> {
 /// Returns a mechanism without the states of services that no journey reaches, such as a load generator.
 pub(super) fn affecting_users(stage: &Stage, mechanism: &Mechanism) -> Mechanism {
     let calls = Calls::of(&stage.scenario, &stage.settings);
-    let is_reached = |state: &State| {
-        let mut journeys = stage.scenario.workload.journeys.iter();
-        journeys.any(|it| calls.can_reach(&[&state.subject], &it.name))
-    };
+    let is_reached =
+        |state: &State| call_graph::is_reached(&stage.scenario, &calls, &state.subject);
     let mut reached = mechanism.clone();
     reached.only_with_both.retain(is_reached);
     reached.missing.retain(|it| is_reached(&it.state));
     reached.amplified.retain(|it| is_reached(&it.state));
     reached
+}
+
+/// Whether requests succeed again when a run ends.
+pub(super) fn has_recovered(stage: &Stage, run: &RunSummary) -> bool {
+    curve(stage, run).last().is_none_or(|point| point.success >= RECOVERED_RATIO)
 }
 
 /// Returns the success ratio of all journeys, from one interval before the first fault.

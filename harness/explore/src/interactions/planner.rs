@@ -56,7 +56,7 @@ impl Order {
     }
 }
 
-/// All pairs of the candidates that cause no outage alone.
+/// All pairs of the candidates that are not contrived and cause no outage alone.
 pub(super) struct Order {
     /// Indices of the first and the second candidate.
     pub pairs: Vec<[usize; 2]>,
@@ -65,7 +65,8 @@ pub(super) struct Order {
 }
 
 pub(super) fn order(singles: &[Single]) -> Order {
-    let usable = Vec::from_iter((0..singles.len()).filter(|n| !singles[*n].is_outage));
+    let is_usable = |n: &usize| !singles[*n].is_outage && !singles[*n].candidate.is_contrived;
+    let usable = Vec::from_iter((0..singles.len()).filter(is_usable));
     let mut by_kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (place, &a) in usable.iter().enumerate() {
         for &b in &usable[place + 1..] {

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::candidates::Candidate;
 use super::check::{Input, Recheck, Status};
+use super::fixes::Combination;
 use super::stage::Timing;
 use super::weakness::Weakness;
 use crate::counterfactual::Mechanism;
@@ -31,12 +32,14 @@ pub struct Interactions {
     pub timing: Timing,
     /// The smallest excess loss that counts.
     pub min_excess: f64,
-    /// The confirmed single faults, and then the confirmed pairs.
+    /// The confirmed single faults and pairs: violations first, then by descending loss.
     pub weaknesses: Vec<Weakness>,
     /// The findings of the earlier result, if one was given.
     pub rechecked: Option<Vec<Recheck>>,
-    /// The directory with all fixes that block no operation.
+    /// The directory with all fixes that block no operation, unless they fail together.
     pub all_fixes: Option<PathBuf>,
+    /// What those fixes achieve together.
+    pub combination: Option<Combination>,
     /// What failed with the search's seed, but belongs to no weakness.
     pub unreported: Vec<String>,
     /// The confirmed pairs, the worst first.

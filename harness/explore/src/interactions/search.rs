@@ -13,12 +13,12 @@ use super::result::Interactions;
 use super::runner::{Open, Runner, duration};
 use super::selection::Selection;
 use super::stage::Stage;
-use super::{fixes, screening, suspects};
+use super::{blocked, fixes, screening, suspects};
 use crate::runs::{Extent, RunQuery, RunSummary};
 use crate::saved_scenario;
 
 /// Roughly the runs that confirm a finding and test its fixes.
-const RUNS_PER_FINDING: usize = 10;
+const RUNS_PER_FINDING: usize = 20;
 
 /// The options of a search.
 #[derive(Clone, Debug)]
@@ -101,17 +101,24 @@ pub fn search(
         }
         confirmation.confirm(&suspects::group(suspects))?;
     }
+    blocked::confirm(&mut confirmation, &screening)?;
     let Confirmed { mut weaknesses, pairs, unconfirmed_pairs, unreported } = confirmation.found;
     for n in 0..weaknesses.len() {
         let (weakness, known) = weaknesses[..=n].split_last_mut().expect("at least one");
         if rechecked.iter().flatten().any(|it| it.case.title == weakness.case.title) {
             weakness.status.get_or_insert(Status::StillFailing);
         }
-        if options.tests_fixes && stage.scenario.manifests.is_given {
+        // The edits reduce losses. None of them unblocks an operation.
+        let is_only_blocked =
+            weakness.case.blocked.is_some() && weakness.case.loss < options.min_excess;
+        if options.tests_fixes && stage.scenario.manifests.is_given && !is_only_blocked {
             weakness.fix = Some(fixes::find(runner, stage, weakness, known)?);
         }
     }
-    weaknesses.sort_by_key(|it| (it.candidates.len(), it.fix.as_ref().map(|fix| fix.verdict)));
+    weaknesses.sort_by(|a, b| {
+        b.has_violation.cmp(&a.has_violation).then(b.case.loss.total_cmp(&a.case.loss))
+    });
+    let combination = fixes::combine(runner, stage, &weaknesses)?;
     Ok(Interactions {
         scenario: stage.scenario.name.clone(),
         seed: stage.seed,
@@ -120,6 +127,7 @@ pub fn search(
         weaknesses,
         rechecked,
         all_fixes: None,
+        combination,
         unreported,
         findings: pairs,
         unconfirmed: unconfirmed_pairs,
@@ -132,7 +140,7 @@ pub fn search(
 
 /// Checks the scenario at its full length, because the window is too short to show a slow failure. Returns
 /// its lost time per second.
-fn background_loss(
+pub(super) fn background_loss(
     stage: &Stage,
     open: Open<'_, '_>,
     expected_runs: usize,

@@ -38,16 +38,32 @@ impl Selection {
         let (mut candidates, mut over_limit) = (Vec::<Candidate>::new(), Vec::new());
         for mut kind in group_by(wanted, |a, b| a.kind == b.kind) {
             kind.retain(|new| candidates.iter().all(|it| it.steps != new.steps));
-            for (n, candidate) in interleave(kind).enumerate() {
+            for (n, mut candidate) in interleave(kind).enumerate() {
+                candidate.is_contrived &= only.is_empty();
                 match n < targets || only.contains(&candidate.name()) {
                     true => candidates.push(candidate),
-                    false => over_limit.push(candidate.name()),
+                    false => over_limit.push(candidate),
                 }
             }
         }
-        let excluded = excluded.iter().map(Candidate::name).collect();
+        let mut counted = candidates.clone();
+        let over_limit = new_names(over_limit, &mut counted);
+        let excluded = new_names(excluded, &mut counted);
         Ok(Selection { candidates, over_limit, excluded })
     }
+}
+
+/// Returns the names of the candidates whose steps are not yet `counted`, so that the total is the same for any
+/// selection.
+fn new_names(candidates: Vec<Candidate>, counted: &mut Vec<Candidate>) -> Vec<String> {
+    let mut names = Vec::new();
+    for candidate in candidates {
+        if counted.iter().all(|known| known.steps != candidate.steps) {
+            names.push(candidate.name());
+            counted.push(candidate);
+        }
+    }
+    names
 }
 
 /// Alternates between machine groups and between services, so that a limit keeps some of each.

@@ -13,11 +13,11 @@ use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::recipe::{Change, Effect};
 use harness_scenario::{Act, Action, ChangeAction, Scenario, Settings, Source, Step};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use toml::{Table, Value};
 
 use super::call_graph::CallGraph;
 use super::candidates::{Candidate, hyphenate, title};
+use super::objects;
 use crate::edit_scenario::with_defaults;
 
 /// The time that the scenario's own steps get to take effect.
@@ -84,11 +84,26 @@ pub(super) struct Catalog<'s> {
 }
 
 impl Stage {
-    /// Prepares a scenario with its settings.
+    /// Prepares a scenario with its settings. The order of objects decides where pods run, so its runs install
+    /// them sorted, unless that would cut the manifests off from their factors.
     ///
     /// # Errors
     /// The scenario is invalid with these settings.
     pub fn new(
+        source: &Source,
+        settings: &Settings,
+        seed: u64,
+        timing: Timing,
+    ) -> Result<Self, String> {
+        let mut stage = Stage::unsorted(source, settings, seed, timing)?;
+        let Scenario { manifests, parameters, .. } = &*stage.scenario;
+        if manifests.is_given && parameters.is_empty() {
+            objects::install(&mut stage.table, &stage.scenario, objects::sorted(manifests));
+        }
+        Ok(stage)
+    }
+
+    fn unsorted(
         source: &Source,
         settings: &Settings,
         seed: u64,
@@ -130,23 +145,32 @@ impl Stage {
         Ok(self.load(&Source { text: self.table.to_string(), ..self.source.clone() })?.0)
     }
 
-    /// Returns a stage whose runs install these objects instead of the manifests.
-    pub(super) fn with_objects(&self, mut objects: Vec<serde_json::Value>) -> Stage {
-        // The objects have their factors filled in, and a scenario with an unused factor is invalid.
-        let names =
-            String::from_iter(self.scenario.parameters.iter().map(|it| format!("{{{it}}}")));
-        if let Some(object) = objects.first_mut().filter(|_| !names.is_empty()) {
-            object["metadata"]["annotations"]["anatomy/settings"] = json!(names);
-        }
-        let mut stage = self.clone();
-        let texts = Vec::from_iter(objects.iter().map(|it| format!("{it}\n")));
-        stage.table.insert("manifests".to_owned(), texts.into());
-        stage
+    /// Returns the user's scenario, with its manifests inline.
+    pub(super) fn source_table(&self) -> Table {
+        self.source.text.parse().expect("a generated scenario is TOML")
+    }
+
+    /// Returns the stage of an edited [`Stage::source_table`] with these objects, which it installs in this order.
+    pub(super) fn edited(
+        &self,
+        mut table: Table,
+        objects: Vec<serde_json::Value>,
+    ) -> Result<Stage, String> {
+        objects::install(&mut table, &self.scenario, objects);
+        let source = Source { text: table.to_string(), ..self.source.clone() };
+        Stage::unsorted(&source, &self.load(&source)?.1, self.seed, self.timing)
+    }
+
+    /// Returns the stage that a search would have if the manifests held these objects.
+    pub(super) fn with_objects(&self, objects: Vec<serde_json::Value>) -> Result<Stage, String> {
+        let edited = self.edited(self.source_table(), objects)?;
+        Stage::new(&edited.source, &edited.settings, self.seed, self.timing)
     }
 
     /// Returns the objects as the user wrote them, without defaults. It omits templates that are not YAML.
     pub(super) fn written_objects(&self) -> Vec<serde_json::Value> {
-        let texts = match self.table.get("manifests") {
+        let table = self.source_table();
+        let texts = match table.get("manifests") {
             Some(Value::Array(texts)) => Vec::from_iter(texts),
             one => Vec::from_iter(one),
         };
@@ -316,7 +340,7 @@ fn busy_time(step: &Step) -> Duration {
     step.repeat.map_or(Duration::ZERO, |it| it.every * (it.times - 1)) + length + SETTLE_TIME
 }
 
-fn list<'t>(table: &'t mut Table, key: &str) -> &'t mut Vec<Value> {
+pub(super) fn list<'t>(table: &'t mut Table, key: &str) -> &'t mut Vec<Value> {
     let value = table.entry(key).or_insert(Value::Array(Vec::new()));
     value.as_array_mut().expect("a checked scenario has a list here")
 }

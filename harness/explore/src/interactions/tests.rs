@@ -211,11 +211,11 @@ fn titles(found: &Interactions) -> Vec<&str> {
 }
 
 #[test]
-fn single_faults_come_first_unless_they_fail_by_definition() {
+fn findings_are_ranked_by_loss_and_none_fails_by_definition() {
     let found = search(loss, |_| {}).expect("a result");
     assert_eq!(
         titles(&found),
-        ["mesh-restart", "drain:node-1", "scale-down:feed, then surge:app-feed"]
+        ["mesh-restart", "scale-down:feed, then surge:app-feed", "drain:node-1"]
     );
     let expected = found.candidates.iter().filter(|it| it.is_expected);
     assert_eq!(Vec::from_iter(expected.map(|it| it.candidate.name())), ["restart:feed"]);
@@ -231,7 +231,7 @@ fn check_reruns_findings_that_the_search_does_not_reach() {
         options.budget = Some(0);
     });
     let statuses = Vec::from_iter(found.expect("a result").statuses().flatten());
-    assert_eq!(statuses, [Status::StillFailing, Status::CannotRun, Status::Fixed]);
+    assert_eq!(statuses, [Status::StillFailing, Status::Fixed, Status::CannotRun]);
 }
 
 #[test]
@@ -244,10 +244,32 @@ fn blocked_recoveries_run_first_and_the_default_budget_still_covers_all_kinds() 
     let kinds = |pairs: &[[usize; 2]]| {
         BTreeSet::from_iter(pairs.iter().map(|it| it.map(|n| all[n].kind.as_str())))
     };
-    for pair in [["registry-outage", "drain"], ["cordon", "rollout"], ["drain", "drain"]] {
+    for pair in [["registry-outage", "drain"], ["scale-down", "rollout"], ["drain", "drain"]] {
         assert!(kinds(&order.pairs[..60]).contains(&pair), "{pair:?}");
     }
     assert_eq!(kinds(&order.pairs[..order.covering + planner::EXTRA_PAIRS]), kinds(&order.pairs));
+}
+
+#[test]
+fn cordon_is_paired_only_on_request() {
+    let shop = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/healthy-shop.toml");
+    for (only, is_paired) in [("", false), ("cordon,drain", true)] {
+        let all = select(&stage(shop, "", &[]), only, "", 1).expect("candidates").candidates;
+        let cordon = all.iter().position(|candidate| candidate.kind == "cordon").expect("a cordon");
+        let order = planner::order(&Vec::from_iter(all.iter().map(harmless)));
+        assert_eq!(order.pairs.iter().any(|pair| pair.contains(&cordon)), is_paired);
+    }
+}
+
+#[test]
+fn selection_does_not_change_the_number_of_candidates() {
+    let shop = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/healthy-shop.toml");
+    let stage = stage(shop, "", &[]);
+    let totals = [("", 6), ("", 1), ("drain", 6), ("node-loss,web", 2)].map(|(only, targets)| {
+        let selection = select(&stage, only, "", targets).expect("candidates");
+        selection.candidates.len() + selection.over_limit.len() + selection.excluded.len()
+    });
+    assert_eq!(totals, [totals[0]; 4]);
 }
 
 fn harmless(candidate: &Candidate) -> Single {

@@ -37,6 +37,9 @@ pub struct Case {
     pub threshold: Threshold,
     /// Its mean loss with fresh seeds.
     pub loss: f64,
+    /// Why its drain or rollout never finishes, if that is the finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<String>,
 }
 
 /// A single fault or pair that fresh seeds have confirmed.
@@ -72,6 +75,9 @@ pub struct Weakness {
     /// The faults with their steps.
     #[serde(skip)]
     pub candidates: Vec<Candidate>,
+    /// Whether a checker reports a violation.
+    #[serde(skip)]
+    pub(super) has_violation: bool,
 }
 
 /// The success ratio of all journeys in one interval.

@@ -28,14 +28,23 @@ pub fn status(status: Status) -> &'static str {
 
 /// Returns a finding's loss and the evidence for it.
 pub fn impact(weakness: &Weakness) -> String {
-    let case = &weakness.case;
-    let alone = match case.faults.len() {
-        1 => String::new(),
-        _ => format!(", {} separately", seconds(case.threshold.loss_alone)),
-    };
+    if weakness.case.blocked.is_some() {
+        return loss(weakness);
+    }
     let seeds = counted(weakness.losses.len(), "fresh seed");
     let confirmed = weakness.confirmed_seeds;
-    format!("{} lost{alone} ({confirmed} of {seeds}){}", seconds(case.loss), loss_before(weakness))
+    format!("{} ({confirmed} of {seeds}){}", loss(weakness), loss_before(weakness))
+}
+
+/// Returns a finding's loss. That of a pair comes with what its halves lose alone.
+pub fn loss(weakness: &Weakness) -> String {
+    let case = &weakness.case;
+    let lost = seconds(case.loss);
+    match case.faults.len() {
+        _ if case.blocked.is_some() => format!("blocked, so it never finishes; {lost} lost"),
+        1 => format!("{lost} lost"),
+        _ => format!("{lost} lost, {} separately", seconds(case.threshold.loss_alone)),
+    }
 }
 
 /// Returns a clause with the loss on the earlier manifests, or nothing if that is unknown.
@@ -49,8 +58,9 @@ pub fn loss_before(weakness: &Weakness) -> String {
 pub fn rows(weakness: &Weakness) -> Vec<Row> {
     let mut similar = weakness.similar.clone();
     shorten(&mut similar, 5 - weakness.case.faults.len(), |count| format!("{count} more"));
+    let why = Vec::from_iter(weakness.case.blocked.iter().chain(&weakness.why).cloned());
     let mut rows = vec![
-        Row { label: "why", text: weakness.why.join("; ") },
+        Row { label: "why", text: why.join("; ") },
         Row { label: "similar", text: similar.join("; ") },
     ];
     rows.extend(weakness.fix.iter().flat_map(|it| fix_rows(it, weakness.case.loss)));
@@ -78,6 +88,13 @@ fn fix_rows(fix: &Fix, before: f64) -> Vec<Row> {
              replication with failover"
         );
         rows.push(Row { label: "note", text });
+    }
+    for clause in &fix.data_loss {
+        let text = format!(
+            "{clause}, so replacing its pod erases the data. No edit is offered to hide that; give it a \
+             persistent volume"
+        );
+        rows.push(Row { label: "warning", text });
     }
     rows
 }

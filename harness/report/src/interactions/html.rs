@@ -41,6 +41,7 @@ pub fn html(found: &Interactions) -> String {
         "rows": Vec::from_iter(rows),
         "legend": legend,
         "findings": Vec::from_iter(found.weaknesses.iter().map(card)),
+        "combination": wording::combination(found),
         "earlier": Vec::from_iter(earlier),
         "gaps": wording::gaps(found),
         "cells": Vec::from_iter(found.cells.iter().filter(|it| it.trial.interacts).map(cell)),
@@ -97,7 +98,7 @@ fn heat_map_tells_harmful_harmless_and_untried_pairs_apart() {
     found.scenario = "<script>".to_owned();
     let page = html(&found);
     assert!(
-        page.contains(r##"<a href="#finding-3">70</a>"##) && !page.contains("<script>"),
+        page.contains(r##"<a href="#finding-2">70</a>"##) && !page.contains("<script>"),
         "{page}"
     );
 }

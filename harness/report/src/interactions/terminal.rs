@@ -62,9 +62,8 @@ fn brief(all: &[Weakness], weakness: &Weakness, rank: usize) -> String {
         (None, Some(fix)) => format!("; {}", finding::brief_fix(fix)),
         (None, None) => String::new(),
     };
-    let loss = wording::seconds(weakness.case.loss);
-    let line =
-        format!("{}: {loss} lost{}{remark}", title(weakness), finding::loss_before(weakness));
+    let loss = finding::loss(weakness);
+    let line = format!("{}: {loss}{}{remark}", title(weakness), finding::loss_before(weakness));
     paragraph(&mut text, &format!("{rank:<2} "), 3, &line);
     text
 }
@@ -84,6 +83,7 @@ fn foot(found: &Interactions) -> String {
     // The report has the other limits.
     let urgent = ["not reported", "inconclusive", "violations"];
     rows.extend(wording::gaps(found).into_iter().filter(|(label, _)| urgent.contains(label)));
+    rows.extend(wording::combination(found).map(|text| ("all together", text)));
     if let Some(directory) = &found.all_fixes {
         rows.push(("fixes", directory.display().to_string()));
         if !directory.ends_with("all") {
@@ -143,12 +143,21 @@ fn page_has_the_findings_and_what_was_left_out() {
     for line in [
         "ordinary-day: 3 findings (2 single faults, 1 pair)",
         "1  mesh-restart",
-        "3  scale-down:feed, then surge:app-feed",
+        "2  scale-down:feed, then surge:app-feed",
         "   impact   70 s lost, 0 s separately (3 of 3 fresh seeds)",
     ] {
         assert!(page.lines().any(|it| it == line), "{line}\n{page}");
     }
     assert!(page.contains("22 of their 30 pairs") && page.contains("not reported  1 "), "{page}");
+}
+
+#[test]
+fn pair_on_one_line_has_the_loss_of_its_halves() {
+    use harness_explore::fixtures::interactions::{loss, search};
+
+    let all = search(loss, |options| options.budget = Some(22)).expect("a result").weaknesses;
+    let line = brief(&all, &all[1], 2);
+    assert_eq!(line, "2  scale-down:feed, then surge:app-feed: 70 s lost, 0 s separately\n");
 }
 
 #[test]
@@ -207,6 +216,7 @@ fn finding_on_one_line_says_that_it_has_no_fix() {
         same_as: None,
         blocked: None,
         stateful: Vec::new(),
+        data_loss: Vec::new(),
         curve: Vec::new(),
         tried: Vec::new(),
         directory: None,

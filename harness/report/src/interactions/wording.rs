@@ -84,6 +84,20 @@ fn seeds(finding: &Finding) -> String {
     )
 }
 
+/// Describes what all fixes achieve together, with each finding's rank.
+pub fn combination(found: &Interactions) -> Option<String> {
+    let combination = found.combination.as_ref()?;
+    let results = combination.findings.iter().zip(1..).map(|(recheck, rank)| {
+        let now = recheck
+            .loss_now
+            .map(|loss| format!(", {} → {}", seconds(recheck.case.loss), seconds(loss)));
+        format!("{rank}: {}{}", finding::status(recheck.status), now.unwrap_or_default())
+    });
+    let rejected =
+        combination.rejected.iter().map(|why| format!("not saved as a whole, because {why}"));
+    Some(Vec::from_iter(rejected.chain(results)).join("; "))
+}
+
 /// Returns what is unconfirmed, unchecked or untried, each with a label.
 pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     let mut gaps = Vec::new();
@@ -118,6 +132,14 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
         outages.len(),
         "candidate",
         &format!(" caused an outage or a violation alone: {}", list(outages)),
+    );
+    let contrived = singles().filter(|single| single.candidate.is_contrived);
+    let contrived = Vec::from_iter(contrived.map(|single| single.candidate.name()));
+    add(
+        "not paired",
+        contrived.len(),
+        "candidate",
+        &format!(" unlikely in production, unless --only selects it: {}", list(contrived)),
     );
     let expected =
         Vec::from_iter(singles().filter(|it| it.is_expected).map(|it| it.candidate.name()));

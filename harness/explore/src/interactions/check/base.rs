@@ -31,11 +31,21 @@ pub(in crate::interactions) struct Comparison {
 impl Base {
     /// Returns `None` if the result embeds no scenario.
     pub fn of(earlier: &Earlier, current: &Stage) -> Result<Option<Self>, SearchError> {
-        let Some(input) = &earlier.input else { return Ok(None) };
-        let stage = input.stage(current).map_err(|why| {
-            SearchError::Invalid(format!("--against: the embedded scenario is invalid: {why}"))
-        })?;
-        Ok(Some(Base { candidates: candidates::all(&stage), stage }))
+        let stage = earlier.stage(current)?;
+        Ok(stage.map(|stage| Base { candidates: candidates::all(&stage), stage }))
+    }
+
+    /// Whether the operation of a finding cannot finish on the earlier manifests either.
+    pub fn blocks(&self, runner: &Runner<'_, '_>, case: &Case) -> Result<bool, SearchError> {
+        let candidates = self.existing(&case.faults);
+        if candidates.is_empty() {
+            return Ok(false);
+        }
+        let experiment =
+            Experiment { stage: &self.stage, candidates: &candidates, threshold: case.threshold };
+        let mut sample = runner.sample(PHASE, experiment)?;
+        runner.finish(experiment, &mut sample)?;
+        Ok(sample.blocked.is_some())
     }
 
     fn existing(&self, faults: &[Fault]) -> Vec<Candidate> {

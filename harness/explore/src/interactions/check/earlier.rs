@@ -1,11 +1,15 @@
-//! Reads the findings and the scenario from a stored result.
+//! Reads what `--against` names: a stored result, the earlier scenario, or only its manifests.
 
 use harness_scenario::Source;
+use harness_scenario::internal::manifests::Manifests;
 use serde::{Deserialize, Serialize};
 
 use super::{Recheck, Status};
 use crate::formats::INTERACTIONS;
+use crate::interactions::comparison::earlier_version;
+use crate::interactions::objects;
 use crate::interactions::result::Threshold;
+use crate::interactions::search::SearchError;
 use crate::interactions::stage::{Stage, Timing};
 use crate::interactions::weakness::{Case, Fault};
 
@@ -18,13 +22,15 @@ pub struct Input {
     pub set: Vec<String>,
 }
 
-/// An earlier result.
+/// An earlier result, or an earlier version without findings.
 #[derive(Clone, Debug)]
 pub struct Earlier {
     /// The name of the scenario that was searched.
     pub scenario: Option<String>,
     pub(in crate::interactions) cases: Vec<Case>,
-    pub(super) input: Option<Input>,
+    input: Option<Input>,
+    /// The manifests, if they were given without a scenario.
+    manifests: Option<Manifests>,
 }
 
 #[derive(Deserialize)]
@@ -59,6 +65,7 @@ impl Stored {
             timing: self.timing,
             threshold: Threshold::above(pair.loss_both - pair.excess, self.min_excess),
             loss: pair.loss_both,
+            blocked: None,
         }
     }
 }
@@ -83,13 +90,65 @@ impl Earlier {
         }
         match cases.iter().find(|it| !(1..=2).contains(&it.faults.len()) || !it.timing.is_valid()) {
             Some(case) => Err(format!("`{}` has invalid `faults`, `gap` or `window`", case.title)),
-            None => Ok(Earlier { scenario: stored.scenario, cases, input: stored.input }),
+            None => Ok(Earlier {
+                scenario: stored.scenario,
+                cases,
+                input: stored.input,
+                manifests: None,
+            }),
         }
     }
 
-    /// Whether it embeds its scenario, without which no finding can be called new.
+    /// Reads the earlier version of a scenario, with those values of `--set` that it knows.
+    ///
+    /// # Errors
+    /// The scenario is invalid.
+    pub fn of_scenario(source: &Source, set: &[String]) -> Result<Self, String> {
+        let scenario = source.parse().map_err(|error| error.to_string())?;
+        let known = set.iter().filter(|given| scenario.defaults().set(&scenario, given).is_ok());
+        let input = Input { text: scenario.source.clone(), set: known.cloned().collect() };
+        Ok(Earlier { scenario: None, cases: Vec::new(), input: Some(input), manifests: None })
+    }
+
+    /// Reads earlier manifests, given as an absolute path or as text. They replace the files that the scenario
+    /// `written` names.
+    ///
+    /// # Errors
+    /// The manifests are invalid.
+    pub fn of_manifests(given: &str, written: &Source, current: &Stage) -> Result<Self, String> {
+        let manifests = Some(objects::read_instead(given, written, current)?);
+        Ok(Earlier { scenario: None, cases: Vec::new(), input: None, manifests })
+    }
+
+    /// Whether it has the earlier manifests, without which nothing can be called new or worse.
     pub fn has_scenario(&self) -> bool {
-        self.input.is_some()
+        self.input.is_some() || self.manifests.is_some()
+    }
+
+    /// Returns the earlier manifests, if it has them.
+    pub(in crate::interactions) fn manifests(
+        &self,
+        current: &Stage,
+    ) -> Result<Option<Manifests>, SearchError> {
+        match &self.manifests {
+            Some(manifests) => Ok(Some(manifests.clone())),
+            None => {
+                Ok(self.stage(current)?.map(|stage| Manifests::clone(&stage.scenario.manifests)))
+            }
+        }
+    }
+
+    /// Returns the earlier scenario, with the name, seed and timing of `current`.
+    pub(super) fn stage(&self, current: &Stage) -> Result<Option<Stage>, SearchError> {
+        let stage = match (&self.input, &self.manifests) {
+            (Some(input), _) => input.stage(current),
+            (None, Some(manifests)) => earlier_version(current, manifests)
+                .and_then(|stage| Input::of(&stage).stage(current)),
+            (None, None) => return Ok(None),
+        };
+        stage.map(Some).map_err(|why| {
+            SearchError::Invalid(format!("--against: the earlier scenario is invalid: {why}"))
+        })
     }
 }
 
@@ -100,8 +159,7 @@ impl Input {
         Input { text: stage.source.text.clone(), set }
     }
 
-    /// Returns its stage, with the name, seed and timing of `current`.
-    pub(super) fn stage(&self, current: &Stage) -> Result<Stage, String> {
+    fn stage(&self, current: &Stage) -> Result<Stage, String> {
         let source = Source { text: self.text.clone(), ..current.source.clone() };
         let scenario = source.parse().map_err(|it| it.to_string())?;
         let mut settings = scenario.defaults();

@@ -1,6 +1,6 @@
 //! Compares a search with an earlier result, for `--against`.
 //!
-//! * `earlier` reads that result.
+//! * `earlier` reads that result, or only the earlier manifests.
 //! * `rerun` runs the earlier findings on the current manifests, which shows what is fixed.
 //! * `base` runs the current findings on the earlier manifests, which shows what is new.
 //!
@@ -13,10 +13,10 @@ mod rerun;
 use harness_scenario::internal::Placement;
 use serde::{Deserialize, Serialize};
 
-use super::candidates::Candidate;
+use super::candidates::{self, Candidate};
 use super::roles;
 use super::stage::Stage;
-use super::weakness::Fault;
+use super::weakness::{Case, Fault};
 
 pub(super) use base::Base;
 pub use earlier::{Earlier, Input};
@@ -39,6 +39,12 @@ pub enum Status {
     CannotRun,
     /// It passes with every seed.
     Fixed,
+}
+
+/// Returns the candidates of a finding on a stage, or says what is missing.
+pub(super) fn candidates_of(stage: &Stage, case: &Case) -> Result<Vec<Candidate>, String> {
+    let all = candidates::all(stage);
+    case.faults.iter().map(|fault| resolve(stage, &all, fault)).collect()
 }
 
 /// Looks up a fault among all candidates of a stage, or says what is missing.

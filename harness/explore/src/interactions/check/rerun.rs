@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Status, resolve};
+use super::{Status, candidates_of};
+use crate::interactions::diagnosis;
 use crate::interactions::runner::{Experiment, Runner, Sample};
 use crate::interactions::search::SearchError;
 use crate::interactions::stage::Stage;
 use crate::interactions::weakness::Case;
-use crate::interactions::{candidates, diagnosis};
 
 /// An earlier finding, and what it does now.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,10 +30,9 @@ pub(in crate::interactions) fn rerun(
     case: &Case,
 ) -> Result<Recheck, SearchError> {
     let stage = &Stage::new(&current.source, &current.settings, case.seed, case.timing)?;
-    let all = candidates::all(stage);
     let not_run =
         Recheck { case: case.clone(), status: Status::CannotRun, loss_now: None, reason: None };
-    let candidates: Vec<_> = match case.faults.iter().map(|it| resolve(stage, &all, it)).collect() {
+    let candidates = match candidates_of(stage, case) {
         Ok(candidates) => candidates,
         Err(why) => return Ok(Recheck { reason: Some(why), ..not_run }),
     };
@@ -46,6 +45,8 @@ pub(in crate::interactions) fn rerun(
         (Status::StillFailing, remaining_failure(&sample, case))
     } else if let Some(why) = sample.inconclusive() {
         (Status::Inconclusive, Some(why.clone()))
+    } else if sample.blocked.is_some() && case.blocked.is_some() {
+        (Status::StillFailing, sample.blocked.clone())
     } else if sample.blocked.is_some() {
         (Status::Blocked, sample.blocked.clone())
     } else if has_effect(stage, &sample) {

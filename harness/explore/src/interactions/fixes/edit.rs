@@ -2,9 +2,10 @@
 
 use apimachinery::{Resource, strategic};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::remedy::Remedy;
+use crate::interactions::objects::identity;
 
 /// One remedy for one service.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -17,13 +18,6 @@ pub struct Edit {
     pub text: String,
     /// Strategic merge patches. One whose object does not exist is a complete new object.
     pub patches: Vec<Value>,
-}
-
-/// Returns the fields that identify an object.
-pub(super) fn identity(object: &Value) -> Value {
-    let metadata = &object["metadata"];
-    let metadata = json!({ "name": metadata["name"], "namespace": metadata["namespace"] });
-    json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata })
 }
 
 /// Returns the objects with the edits.

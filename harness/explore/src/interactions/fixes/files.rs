@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use harness_scenario::internal::lists::distinct;
 use serde_json::{Value, json};
 
-use super::edit::{self, Edit, identity};
-use super::{FixVerdict, yaml};
+use super::edit::{self, Edit};
 use crate::interactions::candidates::hyphenate;
+use crate::interactions::objects::identity;
 use crate::interactions::result::Interactions;
 use crate::interactions::stage::Stage;
+use crate::interactions::yaml;
 
 /// The texts of a fix's files, by name.
 pub(super) type Files = BTreeMap<String, String>;
@@ -23,17 +23,13 @@ pub(super) type Files = BTreeMap<String, String>;
 /// # Errors
 /// A file cannot be read or written.
 pub fn save_fixes(stage: &Stage, found: &mut Interactions, parent: &Path) -> io::Result<()> {
-    let mut all = Vec::new();
     for weakness in &mut found.weaknesses {
         let Some(fix) = weakness.fix.as_mut().filter(|it| !it.edits.is_empty()) else { continue };
         let name = Vec::from_iter(weakness.candidates.iter().map(|it| it.kind.as_str())).join("-");
         fix.directory = Some(save(stage, &fix.edits, parent, &name)?);
-        if fix.verdict != FixVerdict::Blocked {
-            all.extend(fix.edits.clone());
-        }
     }
-    if !all.is_empty() {
-        found.all_fixes = Some(save(stage, &distinct(all), parent, "all")?);
+    if let Some(all) = found.combination.as_ref().filter(|all| all.rejected.is_none()) {
+        found.all_fixes = Some(save(stage, &all.edits, parent, "all")?);
     }
     Ok(())
 }
@@ -90,7 +86,7 @@ pub(super) fn files(stage: &Stage, edits: &[Edit]) -> Result<Files, String> {
             }
             match is_new {
                 true => resources.push(name.clone()),
-                false => patches.push(json!({ "path": name, "target": target(&patch) })),
+                false => patches.push(json!({ "path": name, "target": target(&patch, before) })),
             }
             files.insert(name, yaml::documents(&[patch]));
         }
@@ -119,9 +115,13 @@ fn drop_namespace(object: &mut Value) {
     }
 }
 
-/// Returns kustomize's selector for the object of a patch.
-fn target(patch: &Value) -> Value {
-    let mut target = patch["metadata"].clone();
-    target["kind"] = patch["kind"].clone();
+/// Returns kustomize's selector for the object of a patch. An overlay sets its `namespace` after it has applied
+/// its components, so the selector has one only to tell two objects apart.
+fn target(patch: &Value, objects: &[Value]) -> Value {
+    let mut target = json!({ "kind": patch["kind"], "name": patch["metadata"]["name"] });
+    let namesakes = objects.iter().filter(|object| kind_and_name(object) == kind_and_name(patch));
+    if let Some(namespace) = patch["metadata"].get("namespace").filter(|_| namesakes.count() > 1) {
+        target["namespace"] = namespace.clone();
+    }
     target
 }

@@ -3,14 +3,15 @@
 //! * `workload` reads a workload's manifest, and `remedy` derives the edits that apply to it.
 //! * `edit` applies them to a copy of the manifests.
 //! * `search` finds the smallest set that removes most of the loss.
-//! * `files` saves that set for kubectl and kustomize, using `yaml`.
+//! * `combination` tests the sets of all findings together.
+//! * `files` saves the sets for kubectl and kustomize.
 
+mod combination;
 mod edit;
 mod files;
 mod remedy;
 mod search;
 mod workload;
-mod yaml;
 
 #[cfg(test)]
 mod tests;
@@ -21,11 +22,13 @@ use serde::Serialize;
 
 use super::weakness::Point;
 
+pub use combination::Combination;
+pub(super) use combination::combine;
 pub use edit::Edit;
 pub use files::save_fixes;
 pub(super) use remedy::risks;
 pub(super) use search::find;
-pub(super) use workload::has_own_data;
+pub(super) use workload::{Workload, has_own_data};
 
 /// What the standard edits achieve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -56,9 +59,11 @@ pub struct Fix {
     pub blocked: Option<String>,
     /// The affected services that get no second replica, because they have their own data.
     pub stateful: Vec<String>,
+    /// A clause on each affected database that loses its data with a pod. No edit hides that.
+    pub data_loss: Vec<String>,
     /// The success ratio with these edits and the search's seed.
     pub curve: Vec<Point>,
-    /// The sets that ran with the search's seed.
+    /// The sets that ran.
     pub tried: Vec<Attempt>,
     /// Where the edits are saved.
     pub directory: Option<PathBuf>,
@@ -69,8 +74,8 @@ pub struct Fix {
 pub struct Attempt {
     /// The kinds of edits.
     pub remedies: Vec<remedy::Remedy>,
-    /// The loss, if the run completed.
+    /// The mean loss with the fresh seeds, if the runs completed.
     pub loss: Option<f64>,
-    /// Why it did not, such as an extra replica that fits on no node.
+    /// Why they did not, such as an extra replica that fits on no node.
     pub error: Option<String>,
 }

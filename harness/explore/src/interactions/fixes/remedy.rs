@@ -5,9 +5,10 @@ use harness_scenario::internal::manifests::Manifests;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::edit::{Edit, identity};
+use super::edit::Edit;
 use super::workload::Workload;
 use crate::interactions::disruption::Disruption;
+use crate::interactions::objects::identity;
 
 const PRE_STOP_SECONDS: u64 = 5;
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -159,7 +160,7 @@ fn budget(workload: &Workload<'_>) -> Option<Change> {
     const TEXT: &str = "a PodDisruptionBudget with maxUnavailable: 1";
     let replicas = redundancy(workload)?;
     // The eviction API refuses a pod with two budgets, so an existing one is tightened.
-    if let Some(budget) = workload.budget() {
+    if let Some(budget) = workload.budgets().next() {
         let [most, least] = ["maxUnavailable", "minAvailable"]
             .map(|key| pods(&budget["spec"][key], replicas).map(f64::ceil));
         let allowed = most.unwrap_or(replicas as f64 - least.unwrap_or(0.0));
@@ -196,7 +197,8 @@ fn spread(workload: &Workload<'_>) -> Option<Change> {
 }
 
 fn readiness_probe(workload: &Workload<'_>) -> Option<Change> {
-    let port = workload.port().filter(|_| workload.container()["readinessProbe"].is_null())?;
+    let port =
+        workload.probe_port().filter(|_| workload.container()["readinessProbe"].is_null())?;
     let probe = json!({ "readinessProbe": { "tcpSocket": { "port": port }, "periodSeconds": 5 } });
     Some(Change::of_container("a readinessProbe", workload, probe))
 }

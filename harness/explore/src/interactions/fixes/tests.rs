@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::remedy::Remedy;
 use super::workload::Workload;
-use super::{Edit, edit, files, yaml};
-use crate::interactions::{Stage, Timing};
+use super::{Edit, edit, files};
+use crate::interactions::{Stage, Timing, yaml};
 
 /// Returns a stage whose Deployment `web` has these further fields, with a sidecar first.
 fn stage(spec: &str, pod: &str, container: &str, other: &str) -> Stage {
@@ -52,7 +52,7 @@ fn all_edits_give_valid_manifests_and_no_setting_is_proposed_twice() {
     let containers = &spec(&edited(&stage), "Deployment")["template"]["spec"]["containers"];
     assert_eq!(containers[0], json!({ "name": "log", "image": "log:v1" }));
     assert_eq!(containers[1]["lifecycle"]["preStop"]["sleep"]["seconds"], 2);
-    let source = stage.with_objects(edited(&stage)).file(&[]);
+    let source = stage.with_objects(edited(&stage)).expect("a stage").file(&[]);
     let fixed = Stage::new(&source, &stage.settings, 0, stage.timing).expect("valid manifests");
     assert_eq!(Vec::from_iter(edits(&fixed).into_iter().map(|it| it.text)), ["replicas: 3"]);
 }
@@ -111,4 +111,57 @@ fn yaml_keeps_the_type_of_every_value() {
     let value = json!({ "y": strings, "nested": [[1, null], { "a": {}, "b": [[]] }, true] });
     let text = yaml::documents(std::slice::from_ref(&value));
     assert_eq!(documents(&text).expect("YAML")[0].1, value, "{text}");
+}
+
+#[test]
+fn yaml_escapes_what_a_parser_rejects_or_reads_as_a_line_break() {
+    for character in ['\u{1b}', '\u{7f}', '\u{85}', '\u{9f}', '\u{2028}', '\u{feff}', '\u{ffff}'] {
+        let value = json!({ format!("a{character}"): format!("a{character} b") });
+        let text = yaml::documents(std::slice::from_ref(&value));
+        assert!(text.is_ascii() && !text.contains(character), "{text}");
+        assert_eq!(documents(&text).expect("YAML")[0].1, value, "{text}");
+    }
+}
+
+#[test]
+fn probe_uses_a_port_of_its_own_container() {
+    let sidecar = "initContainers: [{name: proxy, image: proxy, restartPolicy: Always,
+        ports: [{name: proxy, containerPort: 8080}]}],";
+    let own = "ports: [{name: app, containerPort: 9000}]";
+    for (target, ports, expected) in [
+        ("proxy", "", json!(8080)),
+        ("proxy", own, json!(9000)),
+        ("8080", own, json!(9000)),
+        ("app", own, json!("app")),
+        ("7000", own, json!(7000)),
+        ("unknown", own, json!(9000)),
+    ] {
+        let stage = stage("", sidecar, &format!("image: web, {ports}"), "");
+        let mut manifests = (*stage.scenario.manifests).clone();
+        let target = target.parse::<u16>().map_or(json!(target), |number| json!(number));
+        manifests.objects[1]["spec"]["ports"][0]["targetPort"] = target;
+        let workload = Workload::of(&manifests, "web").expect("a workload");
+        assert_eq!(workload.probe_port(), Some(&expected), "{ports}");
+    }
+}
+
+#[test]
+fn patch_selects_a_namespace_only_to_tell_namesakes_apart() {
+    let namesake =
+        "'''{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: other},
+        spec: {selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}},
+        spec: {containers: [{name: web, image: web}]}}}}'''";
+    let alone = namesake.replace("name: web, namespace", "name: alone, namespace");
+    for (other, service, has_namespace) in [(namesake, "other-web", true), (&alone, "alone", false)]
+    {
+        let stage = stage("", "", "image: web", other);
+        let workload = Workload::of(&stage.scenario.manifests, service).expect("a workload");
+        let edits = Vec::from_iter(Remedy::Replica.edit(&workload));
+        let files = files::files(&stage, &edits).expect("files");
+        assert_eq!(
+            files["kustomization.yaml"].contains("namespace: other"),
+            has_namespace,
+            "{files:?}"
+        );
+    }
 }

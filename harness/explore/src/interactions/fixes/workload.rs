@@ -2,8 +2,12 @@
 
 use apimachinery::items;
 use apimachinery::selector::Selector;
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests, main_container};
+use harness_scenario::internal::manifests::{
+    InstalledWorkload, Manifests, main_container, server_containers,
+};
 use serde_json::Value;
+
+use crate::interactions::objects::defines;
 
 /// Words in the image names of servers whose replicas do not share their data by themselves.
 const DATA_STORES: [&str; 22] = [
@@ -36,7 +40,7 @@ pub(in crate::interactions) fn has_own_data(manifests: &Manifests, service: &str
     Workload::of(manifests, service).is_some_and(|it| it.has_own_data())
 }
 
-pub(super) struct Workload<'m> {
+pub(in crate::interactions) struct Workload<'m> {
     pub installed: &'m InstalledWorkload,
     pub object: &'m Value,
     manifests: &'m Manifests,
@@ -45,11 +49,7 @@ pub(super) struct Workload<'m> {
 impl<'m> Workload<'m> {
     pub fn of(manifests: &'m Manifests, service: &str) -> Option<Self> {
         let installed = manifests.workload(service)?;
-        let object = manifests.objects.iter().rfind(|it| {
-            it["kind"] == installed.kind
-                && it["metadata"]["name"] == installed.name
-                && it["metadata"]["namespace"] == installed.namespace
-        })?;
+        let object = manifests.objects.iter().rfind(|object| defines(object, installed))?;
         Some(Workload { installed, object, manifests })
     }
 
@@ -74,12 +74,22 @@ impl<'m> Workload<'m> {
         })
     }
 
-    pub fn budget(&self) -> Option<&'m Value> {
-        let labels = &self.object["spec"]["template"]["metadata"]["labels"];
-        self.neighbours("PodDisruptionBudget").find(|it| {
-            let selector = &it["spec"]["selector"];
-            !selector.is_null() && Selector::of_labels(selector).matches_labels(labels)
+    pub fn labels(&self) -> &'m Value {
+        &self.object["spec"]["template"]["metadata"]["labels"]
+    }
+
+    /// Returns the disruption budgets that cover its pods.
+    pub fn budgets(&self) -> impl Iterator<Item = &'m Value> {
+        self.neighbours("PodDisruptionBudget").filter(|budget| {
+            let selector = &budget["spec"]["selector"];
+            !selector.is_null() && Selector::of_labels(selector).matches_labels(self.labels())
         })
+    }
+
+    /// Returns the Service through which it is called.
+    pub fn route(&self) -> Option<&'m Value> {
+        let name = self.installed.route.as_ref()?.split('/').nth(1)?;
+        self.neighbours("Service").find(|service| service["metadata"]["name"] == name)
     }
 
     /// Returns its guaranteed number of pods, or `None` for a DaemonSet.
@@ -88,14 +98,24 @@ impl<'m> Workload<'m> {
         minimum.or(self.installed.replicas.map(u64::from))
     }
 
-    /// Returns the port to which its Service sends requests, or else its first one.
-    pub fn port(&self) -> Option<&'m Value> {
-        let route = self.installed.route.as_ref().and_then(|it| it.split('/').nth(1));
-        let service =
-            self.neighbours("Service").find(|it| it["metadata"]["name"].as_str() == route);
-        let port = service.map(|it| &it["spec"]["ports"][0]);
-        let port = port.and_then(|it| it.get("targetPort").or(it.get("port")));
-        port.or(self.container()["ports"][0].get("containerPort"))
+    /// Returns the port for a probe of its main container: its Service's target, unless that is a sidecar's
+    /// port. A probe can name only the ports of its own container, and a proxy listens before the program does.
+    pub fn probe_port(&self) -> Option<&'m Value> {
+        let own = self.container()["ports"][0].get("containerPort");
+        let port = self.route().map(|service| &service["spec"]["ports"][0]);
+        let Some(target) = port.and_then(|port| port.get("targetPort").or(port.get("port"))) else {
+            return own;
+        };
+        let is_target = |port: &&Value| port["name"] == *target || port["containerPort"] == *target;
+        if items(&self.container()["ports"]).any(|port| is_target(&port)) {
+            return Some(target);
+        }
+        let containers = server_containers(&self.object["spec"]["template"]);
+        match containers.flat_map(|container| items(&container["ports"])).find(is_target) {
+            Some(sidecars) => own.or(sidecars.get("containerPort")),
+            None if target.is_number() => Some(target),
+            None => own,
+        }
     }
 
     /// Whether a second replica would have other data. The simulation cannot show that harm.

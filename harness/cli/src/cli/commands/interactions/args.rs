@@ -15,7 +15,7 @@ pub struct InteractionsArgs {
     /// injected faults
     pub scenario: String,
     /// List the candidates (the faults and routine operations to try) without running them
-    #[arg(long, conflicts_with_all = ["html", "against", "fail_on", "junit"])]
+    #[arg(long, conflicts_with_all = ["html", "against", "fail_on", "junit", "markdown"])]
     pub list: bool,
     /// Try only the candidates that match a kind (`drain`), a target (`node-1`) or both
     /// (`drain:node-1`). Takes a comma-separated list, and can be repeated
@@ -62,15 +62,21 @@ pub struct InteractionsArgs {
     /// Do not test manifest edits for the findings
     #[arg(long)]
     pub no_fixes: bool,
-    /// Compare with an earlier --json result, and label each finding fixed, still failing or new
-    #[arg(long, value_name = "FILE", required_if_eq("fail_on", "new"))]
+    /// The version to compare with: its manifests (a file or directory), its scenario file, or its
+    /// --json result. A search then labels each finding fixed, still failing or new
+    #[arg(long, value_name = "FILE", required_if_eq_any([("fail_on", "new"), ("fail_on", "worse")]))]
     pub against: Option<PathBuf>,
-    /// Exit with status 1 on `any` finding, or only on a `new` one, which needs --against
+    /// Exit with status 1 on `any` finding, or only on a `new` one. `worse` runs no search, and fails if
+    /// a workload tolerates a rollout, a crash, a drain or a node loss worse than before. `new` and
+    /// `worse` need --against
     #[arg(long, value_name = "WHICH")]
     pub fail_on: Option<FailOn>,
-    /// Write the findings to this file as JUnit XML
+    /// Write the findings or the comparison to this file as JUnit XML
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
+    /// With `--fail-on worse`, write the comparison to this file as Markdown for a pull request
+    #[arg(long, value_name = "FILE")]
+    pub markdown: Option<PathBuf>,
     #[command(flatten)]
     pub analysis: AnalysisArgs,
 }

@@ -1,21 +1,25 @@
 //! Turns a search into a CI check: `--against`, `--fail-on` and `--junit`.
 
+use std::path::Path;
+
 use clap::ValueEnum;
-use harness_explore::interactions::{Earlier, Interactions, Status};
+use harness_explore::interactions::{Earlier, Interactions, Stage, Status};
 use harness_report::interactions as render;
 use harness_report::terminal::counted;
+use harness_scenario::Source;
 
 use super::args::InteractionsArgs;
 use crate::cli::commands::junit::{self, Case, xml};
 use crate::cli::error::CliError;
 use crate::cli::output;
 
-const SUITE: &str = "anatomy interactions";
+pub const SUITE: &str = "anatomy interactions";
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum FailOn {
     Any,
     New,
+    Worse,
 }
 
 impl FailOn {
@@ -38,16 +42,21 @@ impl FailOn {
     }
 }
 
-/// Reads the result that `--against` names, for a search of `scenario`.
-pub fn earlier(args: &InteractionsArgs, scenario: &str) -> Result<Option<Earlier>, CliError> {
+/// Reads what `--against` names. `source` is the scenario file of `stage`.
+pub fn earlier(
+    args: &InteractionsArgs,
+    source: &Source,
+    stage: &Stage,
+) -> Result<Option<Earlier>, CliError> {
     let Some(path) = &args.against else { return Ok(None) };
     let invalid = |why: String| CliError::Usage(format!("--against {}: {why}", path.display()));
-    let text = harness_scenario::read_text(path).map_err(|it| invalid(it.to_string()))?;
-    let earlier = Earlier::parse(&text).map_err(invalid)?;
-    if args.fail_on == Some(FailOn::New) && !earlier.has_scenario() {
-        let why = "this result embeds no manifests, which --fail-on new needs; repeat that search";
+    let earlier = read_earlier(path, &args.set, source, stage).map_err(invalid)?;
+    if args.fail_on.is_some_and(|which| which != FailOn::Any) && !earlier.has_scenario() {
+        let why = "this result embeds no manifests, which `--fail-on new` and `worse` need; pass the earlier \
+                   manifests instead";
         return Err(invalid(why.to_owned()));
     }
+    let scenario = &source.name;
     // The file may only have been renamed, so this is not an error.
     if let Some(other) = earlier.scenario.as_ref().filter(|it| *it != scenario) {
         let text =
@@ -55,6 +64,37 @@ pub fn earlier(args: &InteractionsArgs, scenario: &str) -> Result<Option<Earlier
         output::print_labelled("warning", &text);
     }
     Ok(Some(earlier))
+}
+
+/// Reads a result, a scenario or manifests. Their content tells them apart, because a pipe has no name.
+fn read_earlier(
+    path: &Path,
+    set: &[String],
+    source: &Source,
+    stage: &Stage,
+) -> Result<Earlier, String> {
+    let absolute = std::path::absolute(path).map_err(|error| error.to_string())?;
+    if path.is_dir() {
+        return Earlier::of_manifests(&absolute.to_string_lossy(), source, stage);
+    }
+    let text = harness_scenario::read_text(path).map_err(|error| error.to_string())?;
+    let has_extension =
+        |wanted: &str| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(wanted));
+    let not_a_result = match Earlier::parse(&text) {
+        Ok(earlier) => return Ok(earlier),
+        Err(why) => why,
+    };
+    if has_extension("toml") {
+        let file = path.to_string_lossy().into_owned();
+        return Earlier::of_scenario(&Source { file, text, ..source.clone() }, set);
+    }
+    let has_objects =
+        apimachinery::manifest::objects(&text).is_ok_and(|objects| !objects.is_empty());
+    if !(has_objects || has_extension("yaml") || has_extension("yml")) {
+        return Err(format!("{not_a_result}; nor is it a manifest or a .toml scenario"));
+    }
+    let given = if path.is_file() { absolute.to_string_lossy().into_owned() } else { text + "\n" };
+    Earlier::of_manifests(&given, source, stage)
 }
 
 /// Returns one test case for the search and one for each finding. Tolerated findings are skipped.
@@ -84,8 +124,19 @@ fn case(name: String, status: Option<Status>, fail_on: FailOn, text: String) -> 
     Case(name, element, format!(r#" message="{label}: {summary}""#), text)
 }
 
-/// Returns the JUnit file that stands in until the search completes, so that CI never shows a stale pass.
-pub fn unfinished_junit(scenario: &str) -> String {
+/// Replaces the reports of an earlier check until this one completes, so that CI never shows a stale pass.
+pub fn invalidate_reports(args: &InteractionsArgs) {
+    // A pipe must get only one document.
+    let is_file = |path: &&Path| path.is_file() && !path.is_symlink();
+    if let Some(path) = args.junit.as_deref().filter(is_file) {
+        output::save("--junit", path, unfinished_junit(&args.scenario).as_bytes());
+    }
+    if let Some(path) = args.markdown.as_deref().filter(is_file) {
+        output::save("--markdown", path, b"**The comparison did not complete**\n");
+    }
+}
+
+fn unfinished_junit(scenario: &str) -> String {
     let text = "the search did not complete; see its output".to_owned();
     let case = Case(format!("{scenario}: search"), "error", format!(r#" message="{text}""#), text);
     junit::suite(SUITE, &[case], 0.0)

@@ -2,55 +2,68 @@
 
 pub mod args;
 mod gate;
+mod worse;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use harness_explore::formats::INTERACTIONS;
+use harness_explore::interactions::comparison::compare;
 use harness_explore::interactions::{
     Candidate, Interactions, Options, SearchError, Selection, Stage, Timing, save_fixes, search,
 };
-use harness_explore::runs::RunCache;
+use harness_explore::runs::{RunCache, Runs};
 use harness_explore::saved_scenario;
 use harness_report::interactions as render;
 use harness_report::terminal::counted;
-use harness_scenario::escape;
+use harness_scenario::{Scenario, escape};
 use serde_json::json;
 
 use crate::cli::engine::Engine;
 use crate::cli::error::CliError;
-use crate::cli::{analysis, output, recorded_run, request};
+use crate::cli::{analysis, guard, output, recorded_run, request};
 use args::InteractionsArgs;
 use gate::FailOn;
 
 const RESULT: &str = "result.json";
 
-/// Searches a scenario, saves the pairs and the reports, and prints the result.
+/// Searches a scenario or compares two of its versions, saves the reports, and prints the result.
 pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
-    // A pipe must get only one document.
-    if args.junit.as_ref().is_some_and(|it| it.is_file() && !it.is_symlink()) {
-        write_junit(args, &gate::unfinished_junit(&args.scenario))?;
+    let compares = args.fail_on == Some(FailOn::Worse);
+    if args.markdown.is_some() && !compares {
+        return Err(CliError::Usage("--markdown needs --fail-on worse".to_owned()));
     }
+    if args.html.is_some() && compares {
+        return Err(CliError::Usage(
+            "--fail-on worse has no HTML report; use --markdown".to_owned(),
+        ));
+    }
+    if let Some(path) = &args.markdown {
+        guard::check_content("--markdown", path)?;
+    }
+    gate::invalidate_reports(args);
     let source = harness_scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
     let settings = request::settings(&scenario, &args.set)?;
     let seed = args.seed.unwrap_or(scenario.seed);
     let timing = Timing { gap: args.gap, window: args.window };
     let stage = Stage::new(&source, &settings, seed, timing).map_err(CliError::Usage)?;
-    let selection =
-        Selection::of(&stage, &args.only, &args.skip, args.targets).map_err(CliError::Usage)?;
+    let select =
+        || Selection::of(&stage, &args.only, &args.skip, args.targets).map_err(CliError::Usage);
     if args.list {
-        return list(args, &selection);
+        return list(args, &select()?);
     }
 
     let directory = analysis::folder(&args.analysis).join("interactions").join(&scenario.name);
     analysis::check_replaceable("--cache", INTERACTIONS, &directory.join(RESULT))?;
     args.analysis.json.check(INTERACTIONS)?;
-    if let Some(path) = &args.junit {
-        recorded_run::check_writable("--junit", path)?;
-    }
-    if let Some(path) = &args.html {
-        recorded_run::check_writable("--html", path)?;
+    for (option, path) in
+        [("--junit", &args.junit), ("--html", &args.html), ("--markdown", &args.markdown)]
+    {
+        if let Some(path) = path {
+            recorded_run::check_writable(option, path)?;
+        }
     }
     let options = Options {
         budget: args.budget.map(|it| it as usize),
@@ -59,21 +72,27 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         min_excess: args.min_excess.as_secs_f64(),
         directory: directory.join("pairs"),
         tests_fixes: !args.no_fixes,
-        against: gate::earlier(args, &scenario.name)?,
+        against: gate::earlier(args, &source, &stage)?,
     };
     let baseline = stage.baseline().map_err(CliError::Usage)?;
     let progress = analysis::Bar::of(&baseline, args.analysis.workers.jobs());
-    let build = request::program_hash();
+    let caches = Caches {
+        directory: directory.join("runs"),
+        build: request::program_hash(),
+        jobs: args.analysis.workers.jobs(),
+        engine,
+        progress: &progress,
+    };
+    let open = |scenario: &Arc<Scenario>| caches.open(scenario);
     let clock = analysis::Clock::start();
-    let found = search(&stage, &selection, &options, &|scenario| {
-        let cache = RunCache::open(&directory.join("runs"), scenario, &build);
-        Ok(engine.runs(
-            cache.map_err(|it| it.to_string())?,
-            args.analysis.workers.jobs(),
-            &progress,
-        ))
-    });
-    let mut found = found.map_err(|error| match error {
+    if compares {
+        let comparison = compare(&stage, &source, &options, &open).map_err(worse::error)?;
+        let workloads = counted(comparison.workloads.len(), "workload");
+        output::print_message(&analysis::rate(&workloads, progress.new_runs(), clock.seconds()));
+        return worse::publish(args, &options, comparison, clock.seconds());
+    }
+
+    let mut found = search(&stage, &select()?, &options, &open).map_err(|error| match error {
         SearchError::Unhealthy(why) => CliError::Usage(format!(
             "`{}` is unhealthy without injected faults: {why}\nFix it or lower its objectives. To see \
              the run: anatomy run {} --seed {seed}{}",
@@ -87,21 +106,34 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
     let pairs = counted(found.cells.len(), "pair");
     output::print_message(&analysis::rate(&pairs, progress.new_runs(), clock.seconds()));
 
-    save_scenarios(&stage, &options, &found)?;
+    output::defer(save_scenarios(&stage, &options, &found));
     let fixes = directory.join("fixes");
-    save_fixes(&stage, &mut found, &fixes)
-        .map_err(|error| request::unwritable("--cache", &fixes, &error))?;
-    write_junit(args, &gate::junit(&found, args.fail_on.unwrap_or(FailOn::Any), clock.seconds()))?;
+    let saved = save_fixes(&stage, &mut found, &fixes);
+    output::defer(saved.map_err(|error| request::unwritable("--cache", &fixes, &error)));
+    if let Some(path) = &args.junit {
+        let junit = gate::junit(&found, args.fail_on.unwrap_or(FailOn::Any), clock.seconds());
+        output::save("--junit", path, junit.as_bytes());
+    }
     publish(args, &found, &directory)?;
     let Some(why) = args.fail_on.and_then(|it| it.failure(&found)) else { return Ok(0) };
     output::print_labelled("check failed", &why);
     Ok(1)
 }
 
-fn write_junit(args: &InteractionsArgs, text: &str) -> Result<(), CliError> {
-    let Some(path) = &args.junit else { return Ok(()) };
-    output::write(path, text.as_bytes())
-        .map_err(|error| request::unwritable("--junit", path, &error))
+/// The caches of the scenarios that the command derives from the user's.
+struct Caches<'c> {
+    directory: PathBuf,
+    build: String,
+    jobs: usize,
+    engine: &'c Engine,
+    progress: &'c analysis::Bar,
+}
+
+impl<'c> Caches<'c> {
+    fn open(&self, scenario: &Arc<Scenario>) -> Result<Runs<'c>, String> {
+        let cache = RunCache::open(&self.directory, scenario, &self.build);
+        Ok(self.engine.runs(cache.map_err(|error| error.to_string())?, self.jobs, self.progress))
+    }
 }
 
 /// Saves the JSON and the HTML, and prints the result.
@@ -115,13 +147,14 @@ fn publish(
     if earlier.is_some() && earlier == directory.join(RESULT).canonicalize().ok() {
         output::print_labelled("note", "kept result.json, because --against reads it");
     } else {
-        analysis::save(directory, RESULT, &json)?;
+        output::defer(analysis::save(directory, RESULT, &json));
     }
     let report = args.html.clone().unwrap_or_else(|| directory.join("report.html"));
-    output::write(&report, render::html(found).as_bytes())
-        .map_err(|error| request::unwritable("--html", &report, &error))?;
+    let has_report = output::save("--html", &report, render::html(found).as_bytes());
     args.analysis.json.print(&json, || render::terminal(found))?;
-    output::print_labelled("report", &report.to_string_lossy());
+    if has_report {
+        output::print_labelled("report", &report.to_string_lossy());
+    }
     Ok(())
 }
 

@@ -42,5 +42,19 @@ fn string(text: &str) -> String {
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic() || it == '/')
         && text.chars().all(|it| it.is_ascii_alphanumeric() || "-_./".contains(it))
         && !KEYWORDS.contains(&text.to_lowercase().as_str());
-    if is_plain { text.to_owned() } else { Value::from(text).to_string() }
+    if is_plain {
+        text.to_owned()
+    } else {
+        Value::from(text).to_string().chars().map(escape).collect()
+    }
+}
+
+/// Escapes the characters that JSON allows in a string, but that YAML forbids or reads as a line break.
+fn escape(character: char) -> String {
+    match character {
+        '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
+            format!("\\u{:04x}", u32::from(character))
+        }
+        _ => character.to_string(),
+    }
 }

@@ -1,0 +1,129 @@
+//! Pairs each workload with its earlier version: by name, by its Service, or by its image and its other fields.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use serde_json::Value;
+
+use crate::interactions::fixes::Workload;
+use crate::interactions::objects::text;
+
+/// The versions of a workload. At least one exists.
+pub(super) struct Pair<'m> {
+    pub before: Option<&'m InstalledWorkload>,
+    pub after: Option<&'m InstalledWorkload>,
+}
+
+impl Pair<'_> {
+    /// Returns the earlier version's name in the scenario, once both versions are installed in one order. The
+    /// order decides the names of workloads that differ only in their namespace.
+    pub fn earlier_name(&self) -> Option<&str> {
+        let before = self.before?;
+        let same = self.after.filter(|after| after.name == before.name);
+        Some(&same.unwrap_or(before).service)
+    }
+}
+
+/// How alike two workloads are. The fields are in the order of their weight.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Likeness {
+    has_name: bool,
+    has_namespace: bool,
+    has_route: bool,
+    /// The share of equal fields, in percent.
+    fields: usize,
+}
+
+/// Returns the pairs in the order of installation: by their earlier names, and those with one version last.
+pub(super) fn pairs<'m>(earlier: &'m Manifests, current: &'m Manifests) -> Vec<Pair<'m>> {
+    let old = workloads(earlier);
+    let new = workloads(current);
+    let mut options = Vec::new();
+    for before in &old {
+        for after in &new {
+            let likeness = likeness(before, after);
+            options.extend(likeness.map(|likeness| (likeness, before.installed, after.installed)));
+        }
+    }
+    options.sort_by(|a, b| b.0.cmp(&a.0));
+
+    let mut pairs = Vec::<Pair<'m>>::new();
+    for (_, before, after) in options {
+        if pairs.iter().all(|pair| pair.before != Some(before) && pair.after != Some(after)) {
+            pairs.push(Pair { before: Some(before), after: Some(after) });
+        }
+    }
+    for before in old.iter().map(|workload| Some(workload.installed)) {
+        if pairs.iter().all(|pair| pair.before != before) {
+            pairs.push(Pair { before, after: None });
+        }
+    }
+    for after in new.iter().map(|workload| Some(workload.installed)) {
+        if pairs.iter().all(|pair| pair.after != after) {
+            pairs.push(Pair { before: None, after });
+        }
+    }
+    pairs.sort_by_key(|pair| {
+        let has_own_name = pair.after.is_some_and(|after| after.service == after.name);
+        let name = pair.before.or(pair.after).map(|workload| &workload.name);
+        (pair.before.is_none() || pair.after.is_none(), name, Reverse(has_own_name))
+    });
+    pairs
+}
+
+/// Returns the workloads that exist before the first act, by name.
+fn workloads(manifests: &Manifests) -> Vec<Workload<'_>> {
+    let all = manifests.workloads.iter().filter_map(|own| Workload::of(manifests, &own.service));
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|workload| &workload.installed.service);
+    all
+}
+
+/// Returns `None` if the two have neither a name, a Service nor an image in common.
+fn likeness(before: &Workload<'_>, after: &Workload<'_>) -> Option<Likeness> {
+    let has_name = before.installed.name == after.installed.name;
+    let has_route =
+        before.installed.route.is_some() && before.installed.route == after.installed.route;
+    let has_image = repository(before) == repository(after)
+        || anonymous(before, repository(before)) == anonymous(after, repository(after));
+    if !(has_name || has_route || has_image) {
+        return None;
+    }
+    let [old, new] = [before, after].map(fields);
+    Some(Likeness {
+        has_name,
+        has_namespace: before.installed.namespace == after.installed.namespace,
+        has_route,
+        fields: 100 * old.intersection(&new).count() / old.union(&new).count(),
+    })
+}
+
+/// Returns the main container's image without its tag and digest.
+fn repository<'m>(workload: &Workload<'m>) -> &'m str {
+    let image = text(&workload.container()["image"]).split('@').next().unwrap_or_default();
+    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
+}
+
+/// Removes the workload's name from a text, because a rename often changes it everywhere.
+fn anonymous(workload: &Workload<'_>, text: &str) -> String {
+    text.replace(&workload.installed.name, "")
+}
+
+/// Returns each scalar of a workload's `spec` with its path.
+fn fields(workload: &Workload<'_>) -> BTreeSet<String> {
+    let mut fields = BTreeSet::new();
+    let mut open = vec![(String::new(), &workload.object["spec"])];
+    while let Some((path, value)) = open.pop() {
+        match value {
+            Value::Object(map) => {
+                open.extend(map.iter().map(|(key, inner)| (format!("{path}.{key}"), inner)));
+            }
+            Value::Array(list) => open.extend(list.iter().map(|inner| (path.clone(), inner))),
+            _ => {
+                fields.insert(format!("{path}={}", anonymous(workload, &value.to_string())));
+            }
+        }
+    }
+    fields
+}

@@ -1,0 +1,152 @@
+//! Puts both versions of the manifests into the current scenario, with their workloads in one order.
+//!
+//! The scenario is written for the current manifests. For the earlier ones, its service names are translated, and
+//! they borrow what the scenario now needs: workloads that journeys reach, and objects that pods refer to.
+
+use harness_scenario::internal::Calls;
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use serde_json::Value;
+use toml::Table;
+
+use super::matching::{self, Pair};
+use crate::interactions::call_graph::is_reached;
+use crate::interactions::fixes::Workload;
+use crate::interactions::objects::{self, defines, identity, text};
+use crate::interactions::stage::Stage;
+
+/// The kinds that a pod can wait for. `anatomy new` generates them for the current manifests only.
+const PREREQUISITES: [&str; 7] = [
+    "ConfigMap",
+    "Node",
+    "PersistentVolumeClaim",
+    "PriorityClass",
+    "Secret",
+    "ServiceAccount",
+    "StorageClass",
+];
+/// The keys of a scenario whose values are service names.
+const NAME_KEYS: [&str; 8] = [
+    "service",
+    "path",
+    "calls",
+    "optional-calls",
+    "readiness-calls",
+    "liveness-calls",
+    "routes-from",
+    "routes-to",
+];
+
+pub(super) struct Versions {
+    pub before: Stage,
+    pub after: Stage,
+}
+
+/// Returns the current scenario with the earlier manifests.
+pub(in crate::interactions) fn earlier_version(
+    current: &Stage,
+    earlier: &Manifests,
+) -> Result<Stage, String> {
+    Ok(both(current, earlier, &matching::pairs(earlier, &current.scenario.manifests))?.before)
+}
+
+pub(super) fn both(
+    stage: &Stage,
+    earlier: &Manifests,
+    pairs: &[Pair<'_>],
+) -> Result<Versions, String> {
+    let mut stage = stage.clone();
+    // An experiment is one operation, so it has no gap.
+    stage.timing.gap = 0;
+    let current = &stage.scenario.manifests;
+    let calls = Calls::of(&stage.scenario, &stage.settings);
+
+    let mut completed = earlier.clone();
+    let mut needed = Vec::from_iter(
+        current.objects.iter().filter(|object| PREREQUISITES.contains(&text(&object["kind"]))),
+    );
+    for pair in pairs {
+        let Some(after) = pair.after.and_then(|after| Workload::of(current, &after.service)) else {
+            continue;
+        };
+        if !is_reached(&stage.scenario, &calls, &after.installed.service) {
+            continue;
+        }
+        if pair.before.is_none() {
+            needed.push(after.object);
+            completed.workloads.push(after.installed.clone());
+        }
+        if pair.before.is_none_or(|before| before.route.is_none()) {
+            needed.extend(after.route());
+        }
+    }
+    for object in needed {
+        if earlier.objects.iter().all(|known| identity(known) != identity(object)) {
+            completed.objects.push(object.clone());
+        }
+    }
+
+    let mut table = stage.source_table();
+    Names { pairs, earlier: &completed, current }.translate_scenario(&mut table);
+    let old = Vec::from_iter(pairs.iter().filter_map(|pair| pair.before.or(pair.after)));
+    let new = Vec::from_iter(pairs.iter().filter_map(|pair| pair.after));
+    Ok(Versions {
+        before: stage.edited(table, in_order(&completed, &old))?,
+        after: stage.edited(stage.source_table(), in_order(current, &new))?,
+    })
+}
+
+/// Returns the sorted objects, with the workloads in this order.
+fn in_order(manifests: &Manifests, workloads: &[&InstalledWorkload]) -> Vec<Value> {
+    let mut objects = objects::sorted(manifests);
+    objects.sort_by_cached_key(|object| workloads.iter().position(|own| defines(object, own)));
+    objects
+}
+
+/// Translates the current names of services to the earlier ones.
+struct Names<'n> {
+    pairs: &'n [Pair<'n>],
+    earlier: &'n Manifests,
+    current: &'n Manifests,
+}
+
+impl Names<'_> {
+    /// Returns `None` for a workload or sidecar that the earlier manifests lack.
+    fn earlier(&self, name: &str) -> Option<String> {
+        let is_named = |pair: &&Pair<'_>| pair.after.is_some_and(|after| after.service == name);
+        if let Some(earlier) = self.pairs.iter().find(is_named).and_then(Pair::earlier_name) {
+            return Some(earlier.to_owned());
+        }
+        let is_installed = self.current.hosts(name).any(|host| host.is_installed);
+        (!is_installed || self.earlier.has_service(name)).then(|| name.to_owned())
+    }
+
+    fn translate_scenario(&self, scenario: &mut Table) {
+        if let Some(toml::Value::Array(services)) = scenario.get_mut("service") {
+            services.retain_mut(|service| self.translate_name(&mut service["name"]));
+        }
+        scenario.iter_mut().for_each(|(_, value)| self.translate_keys(value));
+    }
+
+    /// Translates the values of [`NAME_KEYS`] in all tables below a value.
+    fn translate_keys(&self, value: &mut toml::Value) {
+        if let Some(tables) = value.as_array_mut() {
+            tables.iter_mut().for_each(|table| self.translate_keys(table));
+        }
+        for (key, inner) in value.as_table_mut().into_iter().flatten() {
+            match inner {
+                _ if !NAME_KEYS.contains(&key.as_str()) => self.translate_keys(inner),
+                toml::Value::Array(names) => names.retain_mut(|name| self.translate_name(name)),
+                _ => {
+                    self.translate_name(inner);
+                }
+            }
+        }
+    }
+
+    /// Returns whether the name exists in the earlier version.
+    fn translate_name(&self, name: &mut toml::Value) -> bool {
+        let Some(earlier) = name.as_str().and_then(|name| self.earlier(name)) else { return false };
+        *name = earlier.into();
+        true
+    }
+}

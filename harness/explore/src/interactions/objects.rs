@@ -1,0 +1,126 @@
+//! Reads the objects of a scenario, and puts other objects in their place.
+
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::{Scenario, Source};
+use serde_json::{Value, json};
+use toml::Table;
+
+use super::stage::{Stage, list};
+use super::yaml;
+
+/// The keys that decide how manifests are read, and the required ones.
+const FRAME_KEYS: [&str; 7] =
+    ["title", "time-zero", "literal-manifests", "cluster", "act", "factor", "number"];
+/// A journey that needs no workload.
+const ANY_JOURNEY: &str = "workload.patience = '1s'
+    workload.journey = [{ name = 'any', entry = 'api-list', rate = 1, objective = 1 }]";
+/// The object that keeps a scenario's factors in use while other manifests are read.
+const SETTINGS: &str = "anatomy-settings";
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Returns the fields that identify an object.
+pub(super) fn identity(object: &Value) -> Value {
+    let metadata = &object["metadata"];
+    let metadata = json!({ "name": metadata["name"], "namespace": metadata["namespace"] });
+    json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata })
+}
+
+pub(super) fn defines(object: &Value, workload: &InstalledWorkload) -> bool {
+    object["kind"] == workload.kind
+        && object["metadata"]["name"] == workload.name
+        && object["metadata"]["namespace"] == workload.namespace
+}
+
+/// Returns the objects in an order that does not depend on their files, with the workloads last.
+///
+/// The order keeps what a scenario derives from it: the first of two workloads with one name gives its name to a
+/// service, and a workload is called through the first Service that selects it.
+pub(super) fn sorted(manifests: &Manifests) -> Vec<Value> {
+    let mut objects = manifests.objects.clone();
+    objects.sort_by_cached_key(|object| {
+        let name = text(&object["metadata"]["name"]).to_owned();
+        if manifests.workloads.iter().any(|workload| defines(object, workload)) {
+            return (true, false, name, String::new());
+        }
+        let key = Some(format!("{}/{name}", text(&object["metadata"]["namespace"])));
+        let is_route = manifests.workloads.iter().any(|workload| workload.route == key);
+        (false, !is_route, name, identity(object).to_string())
+    });
+    objects
+}
+
+/// Makes these objects the manifests in a table of `scenario`.
+pub(super) fn install(table: &mut Table, scenario: &Scenario, mut objects: Vec<Value>) {
+    // The objects have their factors filled in, and a scenario with an unused factor is invalid.
+    if let Some(object) = objects.first_mut().filter(|_| !scenario.parameters.is_empty()) {
+        object["metadata"]["annotations"]["anatomy/settings"] = json!(placeholders(scenario));
+    }
+    let texts = Vec::from_iter(objects.chunks(1).map(yaml::documents));
+    table.insert("manifests".to_owned(), texts.into());
+}
+
+fn placeholders(scenario: &Scenario) -> String {
+    scenario.parameters.iter().map(|name| format!("{{{name}}}")).collect()
+}
+
+/// The entries of a scenario file's `manifests` key.
+#[derive(Default)]
+pub(super) struct Entries {
+    pub paths: Vec<String>,
+    pub inline: Vec<String>,
+    pub is_literal: bool,
+}
+
+impl Entries {
+    /// Returns no entries if the key comes from an included file.
+    pub fn of(written: &Source) -> Self {
+        let table: Table = written.text.parse().unwrap_or_default();
+        let values = match table.get("manifests") {
+            Some(toml::Value::Array(values)) => Vec::from_iter(values),
+            one => Vec::from_iter(one),
+        };
+        let entries = values.into_iter().filter_map(|value| value.as_str().map(str::to_owned));
+        let (inline, paths) =
+            entries.partition(|entry| entry.contains('\n') || entry.trim_start().starts_with('{'));
+        let is_literal = table.get("literal-manifests") == Some(&toml::Value::Boolean(true));
+        Entries { paths, inline, is_literal }
+    }
+}
+
+/// Reads manifests as the scenario `written` would, in place of its files. Its inline manifests stay, unless it
+/// has no others. The scenario itself may name workloads that they lack, so this parses only its frame.
+pub(super) fn read_instead(
+    given: &str,
+    written: &Source,
+    current: &Stage,
+) -> Result<Manifests, String> {
+    let entries = Entries::of(written);
+    let mut texts = if entries.paths.is_empty() { Vec::new() } else { entries.inline };
+    texts.push(given.to_owned());
+
+    let mut table = current.source_table();
+    table.retain(|key, _| FRAME_KEYS.contains(&key));
+    table.extend(ANY_JOURNEY.parse::<Table>().expect("valid TOML"));
+    let is_literal = table.get("literal-manifests") == Some(&toml::Value::Boolean(true));
+    let parameters = &current.scenario.parameters;
+    for key in ["factor", "number"] {
+        list(&mut table, key).retain(|setting| {
+            !is_literal && setting["name"].as_str().is_some_and(|name| parameters.contains(name))
+        });
+    }
+    let settings = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": SETTINGS },
+        "data": { "names": placeholders(&current.scenario) },
+    });
+    texts.push(yaml::documents(&[settings]));
+    table.insert("manifests".to_owned(), texts.into());
+
+    let frame = Source { text: table.to_string(), ..written.clone() };
+    let mut manifests =
+        Manifests::clone(&frame.parse().map_err(|error| error.to_string())?.manifests);
+    manifests.objects.retain(|object| object["metadata"]["name"] != SETTINGS);
+    Ok(manifests)
+}
