@@ -13,7 +13,7 @@ use send_wrapper::SendWrapper;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::{Lasting, Request, Undo, Victim};
+use super::{Direction, Injected, Lasting, Request, Undo, Victim};
 use crate::report::Effect;
 use crate::{ActiveFault, Sim, Target};
 
@@ -183,7 +183,47 @@ impl Sim {
             }
             _ => None,
         };
-        Some(victim.inject(self, kind, request, None, |bound| rng.below(bound)))
+        let injected = self.draw_parameters(kind, &victim.host, request, rng);
+        Some(victim.inject(self, injected))
+    }
+
+    fn draw_parameters(
+        self,
+        kind: Chaos,
+        host: &str,
+        request: Option<Request>,
+        rng: &mut Rng,
+    ) -> Injected {
+        // Every kind draws this. Changing the draws would change the faults of users' seeds.
+        let delay = Duration::from_millis(1 + rng.below(1000));
+        match kind {
+            Chaos::Kill => Injected::Kill,
+            Chaos::Terminate => Injected::Terminate,
+            Chaos::Pause => Injected::Pause,
+            Chaos::PowerLoss => Injected::PowerLoss,
+            Chaos::Partition => Injected::Partition,
+            Chaos::LostReply => Injected::LostReply(request),
+            Chaos::Latency => Injected::Latency(delay),
+            Chaos::PacketLoss => Injected::PacketLoss { rate: (1 + rng.below(50)) as f64 / 100.0 },
+            Chaos::ClockSkew => {
+                Injected::ClockSkew { seconds: (rng.below(60_001) as f64 - 30_000.0) / 1000.0 }
+            }
+            Chaos::SlowDisk => Injected::SlowDisk(delay),
+            Chaos::PartialPartition => {
+                let mut others = self.state().hosts.borrow().clone();
+                others.retain(|other| other != host);
+                let peer = others
+                    .get(rng.below(others.len().max(1) as u64) as usize)
+                    .map_or(host, String::as_str);
+                let directions = [Direction::Both, Direction::Outgoing, Direction::Incoming];
+                Injected::PartialPartition(peer.into(), directions[rng.below(3) as usize])
+            }
+            Chaos::ConnectionReset => Injected::ConnectionReset,
+            Chaos::DnsFailure => Injected::DnsFailure,
+            Chaos::DuplicateDatagrams => Injected::DuplicateDatagrams,
+            Chaos::ReorderDatagrams => Injected::ReorderDatagrams,
+            Chaos::FullDisk => Injected::FullDisk,
+        }
     }
 
     async fn next_request(self, programs: Target) -> Option<Request> {

@@ -14,7 +14,7 @@ pub use chaos::Chaos;
 pub(crate) use chaos::RequestWaiter;
 use harness_sim::{Fate, FaultId};
 use places::{Key, Scoped};
-pub(crate) use victim::{Request, Undo, Victim};
+pub(crate) use victim::{Direction, Injected, Request, Undo, Victim};
 
 use crate::report::Effect;
 use crate::{Sim, Target};

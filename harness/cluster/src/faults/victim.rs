@@ -8,7 +8,7 @@ use harness_sim::io_events::{IoEvent, Operation};
 
 use crate::hosts::TEST_HOST;
 use crate::unit::Unit;
-use crate::{Chaos, Sim, Target};
+use crate::{Sim, Target};
 
 pub(crate) type Undo = Box<dyn FnOnce()>;
 
@@ -27,6 +27,39 @@ pub(crate) struct Victim {
 pub(crate) struct Request {
     pub client: Target,
     pub server: Target,
+}
+
+/// A kind of [`Chaos`](crate::Chaos) with its parameters. Random chaos draws them, and a search fixes them.
+pub(crate) enum Injected {
+    Kill,
+    Terminate,
+    Pause,
+    PowerLoss,
+    Partition,
+    /// Without a request, the replies of all hosts get lost.
+    LostReply(Option<Request>),
+    Latency(Duration),
+    PacketLoss {
+        rate: f64,
+    },
+    ClockSkew {
+        seconds: f64,
+    },
+    SlowDisk(Duration),
+    PartialPartition(Target, Direction),
+    ConnectionReset,
+    DnsFailure,
+    DuplicateDatagrams,
+    ReorderDatagrams,
+    FullDisk,
+}
+
+/// The packets that a partial partition drops, as seen from its victim.
+#[derive(Clone, Copy)]
+pub(crate) enum Direction {
+    Both,
+    Outgoing,
+    Incoming,
 }
 
 impl Victim {
@@ -69,27 +102,17 @@ impl Victim {
         if self.is_pod { self.programs.clone() } else { Target::from(&self.host) }
     }
 
-    /// `strength(n)` returns a number below `n`. Without a `request`, lost replies come from all
-    /// hosts. Without a `peer`, `strength` chooses the other side of a partial partition.
-    pub fn inject(
-        self,
-        sim: Sim,
-        kind: Chaos,
-        request: Option<Request>,
-        peer: Option<Target>,
-        mut strength: impl FnMut(u64) -> u64,
-    ) -> Undo {
+    pub fn inject(self, sim: Sim, injected: Injected) -> Undo {
         let sim = Sim { is_detail: true, ..sim };
         sim.state().messages.borrow_mut().mark_fault(sim.elapsed());
         let network = self.network();
         let Victim { host, programs, .. } = self;
-        let delay = Duration::from_millis(1 + strength(1000));
-        let fault = match kind {
-            Chaos::Kill => return sim.kill_for_a_while(programs),
-            Chaos::Terminate => return sim.terminate_for_a_while(programs, GRACE),
-            Chaos::Pause => return sim.pause_for_a_while(programs),
-            Chaos::PowerLoss => return sim.power_off_for_a_while(host),
-            Chaos::LostReply => {
+        let fault = match injected {
+            Injected::Kill => return sim.kill_for_a_while(programs),
+            Injected::Terminate => return sim.terminate_for_a_while(programs, GRACE),
+            Injected::Pause => return sim.pause_for_a_while(programs),
+            Injected::PowerLoss => return sim.power_off_for_a_while(host),
+            Injected::LostReply(request) => {
                 let Request { client, server } =
                     request.unwrap_or(Request { client: network, server: sim.all_hosts() });
                 let partition = sim.partition_one_way(&server, &client);
@@ -99,36 +122,24 @@ impl Victim {
                     partition.end();
                 });
             }
-            Chaos::Partition => sim.isolate(network),
-            Chaos::Latency => sim.latency(network, sim.all_hosts(), delay),
-            Chaos::PacketLoss => {
-                sim.packet_loss(network, sim.all_hosts(), (1 + strength(50)) as f64 / 100.0)
-            }
-            Chaos::ClockSkew => sim.clock_skew(host, (strength(60_001) as f64 - 30_000.0) / 1000.0),
-            Chaos::SlowDisk => sim.slow_disk(host, delay),
-            Chaos::PartialPartition => {
-                let peer = peer.unwrap_or_else(|| {
-                    let mut others = sim.state().hosts.borrow().clone();
-                    others.retain(|other| *other != host);
-                    others
-                        .get(strength(others.len().max(1) as u64) as usize)
-                        .unwrap_or(&host)
-                        .into()
-                });
-                match strength(3) {
-                    0 => sim.partition(network, peer),
-                    1 => sim.partition_one_way(network, peer),
-                    _ => sim.partition_one_way(peer, network),
-                }
-            }
-            Chaos::ConnectionReset => {
+            Injected::Partition => sim.isolate(network),
+            Injected::Latency(delay) => sim.latency(network, sim.all_hosts(), delay),
+            Injected::PacketLoss { rate } => sim.packet_loss(network, sim.all_hosts(), rate),
+            Injected::ClockSkew { seconds } => sim.clock_skew(host, seconds),
+            Injected::SlowDisk(delay) => sim.slow_disk(host, delay),
+            Injected::PartialPartition(peer, direction) => match direction {
+                Direction::Both => sim.partition(network, peer),
+                Direction::Outgoing => sim.partition_one_way(network, peer),
+                Direction::Incoming => sim.partition_one_way(peer, network),
+            },
+            Injected::ConnectionReset => {
                 sim.reset_connections(network, sim.all_hosts());
                 return Box::new(|| ());
             }
-            Chaos::DnsFailure => sim.dns_failure(network),
-            Chaos::DuplicateDatagrams => sim.duplicate_datagrams(network),
-            Chaos::ReorderDatagrams => sim.reorder_datagrams(network),
-            Chaos::FullDisk => {
+            Injected::DnsFailure => sim.dns_failure(network),
+            Injected::DuplicateDatagrams => sim.duplicate_datagrams(network),
+            Injected::ReorderDatagrams => sim.reorder_datagrams(network),
+            Injected::FullDisk => {
                 let fault = sim.full_disk(&host);
                 return Box::new(move || {
                     fault.end();

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use harness_sim::io_events::IoEvent;
 
-use super::injector::Exposure;
-use super::plan::Durations;
-use super::points::{Point, Rank, Ranker};
-use super::schedule::{Action, Call, Moment};
-use super::trace::{Counts, Trace};
+use super::Exposure;
 use crate::Sim;
 use crate::faults::{Request, Victim};
 use crate::hosts::TEST_HOST;
+use crate::search::shared::durations::Durations;
+use crate::search::shared::points::{Point, Rank, Ranker};
+use crate::search::shared::schedule::{Action, Call, Moment};
+use crate::search::shared::trace::{Counts, Trace};
 
 /// A fault this close to the end of chaos comes after the test's work.
 const LAST_MOMENT: Duration = Duration::from_millis(2);

@@ -5,9 +5,10 @@ use std::fmt::{self, Display};
 
 use serde::{Deserialize, Serialize};
 
-use super::trace::{Allowance, Counts};
-use super::{Replay, Schedule};
+use super::replay::Replay;
 use crate::Failure;
+use crate::search::shared::schedule::Schedule;
+use crate::search::shared::trace::{Allowance, Counts};
 
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Chaos;
+
 const EMPTY: &str = "no faults";
 const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
@@ -26,12 +28,12 @@ const DURING_PREVIOUS: &str = "during the previous fault";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Schedule {
-    pub(super) faults: Vec<Fault>,
-    pub(super) splits_reads: bool,
-    pub(super) yields_at_locks: bool,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) splits_reads: bool,
+    pub(crate) yields_at_locks: bool,
     /// Whether a kill in async code waits for the next `await`. In 0.5.0, later file changes failed instead.
     #[serde(default)]
-    pub(super) stops_at_awaits: bool,
+    pub(crate) stops_at_awaits: bool,
     /// Whether a power loss leaves no part of an unsynced write. Otherwise the seed decides.
     #[serde(default)]
     pub(crate) loses_all_writes: bool,
@@ -40,7 +42,7 @@ pub struct Schedule {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Fault {
+pub(crate) struct Fault {
     pub action: Action,
     /// A host, `PROGRAM on HOST`, or a pod's alias.
     pub victim: String,
@@ -56,7 +58,7 @@ pub(super) struct Fault {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) enum Moment {
+pub(crate) enum Moment {
     /// The time since the test's first `chaos` call.
     Time(Duration),
     /// The victim's nth call of this kind under chaos, from 1.
@@ -65,7 +67,7 @@ pub(super) enum Moment {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(super) enum Call {
+pub(crate) enum Call {
     WriteTo(String),
     ReadFrom(String),
     Sync,
@@ -79,7 +81,7 @@ pub(super) enum Call {
 
 /// A kind of chaos with a fixed strength.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) enum Action {
+pub(crate) enum Action {
     Kill,
     Pause,
     PowerOff,
@@ -123,6 +125,27 @@ impl Action {
         Action::Terminate,
         Action::FillDisk,
     ];
+
+    pub fn kind(self) -> Chaos {
+        match self {
+            Action::Kill => Chaos::Kill,
+            Action::Pause => Chaos::Pause,
+            Action::PowerOff => Chaos::PowerLoss,
+            Action::Isolate => Chaos::Partition,
+            Action::LoseReply => Chaos::LostReply,
+            Action::DelayPackets => Chaos::Latency,
+            Action::DropPackets => Chaos::PacketLoss,
+            Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
+            Action::SlowDisk => Chaos::SlowDisk,
+            Action::Cut | Action::CutOutgoing | Action::CutIncoming => Chaos::PartialPartition,
+            Action::Reset => Chaos::ConnectionReset,
+            Action::FailLookups => Chaos::DnsFailure,
+            Action::Duplicate => Chaos::DuplicateDatagrams,
+            Action::Reorder => Chaos::ReorderDatagrams,
+            Action::Terminate => Chaos::Terminate,
+            Action::FillDisk => Chaos::FullDisk,
+        }
+    }
 
     pub fn stops_programs(self) -> bool {
         matches!(self, Action::Kill | Action::Pause | Action::PowerOff | Action::Terminate)
@@ -168,7 +191,7 @@ impl Schedule {
         self.faults.len()
     }
 
-    pub(super) fn items(&self) -> Vec<String> {
+    pub(crate) fn items(&self) -> Vec<String> {
         let mut items = Vec::from_iter(self.faults.iter().map(Fault::to_string));
         items.extend(self.splits_reads.then(|| SPLIT_READS.to_owned()));
         items.extend(self.yields_at_locks.then(|| YIELD_AT_LOCKS.to_owned()));
@@ -178,7 +201,7 @@ impl Schedule {
         if items.is_empty() { vec![EMPTY.to_owned()] } else { items }
     }
 
-    pub(super) fn one_line(&self) -> String {
+    pub(crate) fn one_line(&self) -> String {
         self.items().join("; ")
     }
 

@@ -6,66 +6,34 @@
 //! Async code cannot be stopped inside a call. A kill there is *deferred*: the process is paused,
 //! reaches its next `await`, and is killed in the same instant. A real kill could have come there too.
 
+mod recorder;
+mod windows;
+
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use harness_sim::io_events::{IoEvent, Operation};
 use tokio::time::sleep;
 
-use super::pins::{self, Anchor};
-use super::points::{Counter, Ranker, hash, words};
-use super::recorder::Recorder;
-use super::schedule::{Action, Call, Fault, Moment, Schedule, ordinal};
-use super::trace::{Allowance, Detail, Start, Trace};
-use crate::faults::{Request, Undo, Victim};
+use self::recorder::Recorder;
+use crate::faults::{Direction, Injected, Request, Undo, Victim};
 use crate::hosts::TEST_HOST;
+use crate::search::shared::pins::{self, Anchor};
+use crate::search::shared::points::{Counter, Ranker, hash, words};
+use crate::search::shared::schedule::{Action, Call, Fault, Moment, Schedule, ordinal};
+use crate::search::shared::trace::{Allowance, Detail, Start, Trace};
 use crate::{Chaos, Sim, Target};
 
 /// The delay of [`Moment::DuringPrevious`]. It is shorter than any default fault.
 const OVERLAP_DELAY: Duration = Duration::from_millis(100);
 /// How long after a fault's end its recovery is recorded.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// The seconds into a window that are points even for a victim without any I/O.
-const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
 /// The time in which a written packet leaves its host.
 const SEND_DELAY: Duration = Duration::from_millis(1);
 
-impl Action {
-    pub fn kind(self) -> Chaos {
-        match self {
-            Action::Kill => Chaos::Kill,
-            Action::Pause => Chaos::Pause,
-            Action::PowerOff => Chaos::PowerLoss,
-            Action::Isolate => Chaos::Partition,
-            Action::LoseReply => Chaos::LostReply,
-            Action::DelayPackets => Chaos::Latency,
-            Action::DropPackets => Chaos::PacketLoss,
-            Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
-            Action::SlowDisk => Chaos::SlowDisk,
-            Action::Cut | Action::CutOutgoing | Action::CutIncoming => Chaos::PartialPartition,
-            Action::Reset => Chaos::ConnectionReset,
-            Action::FailLookups => Chaos::DnsFailure,
-            Action::Duplicate => Chaos::DuplicateDatagrams,
-            Action::Reorder => Chaos::ReorderDatagrams,
-            Action::Terminate => Chaos::Terminate,
-            Action::FillDisk => Chaos::FullDisk,
-        }
-    }
-
-    /// See [`Victim::inject`].
-    fn strength(self, bound: u64) -> u64 {
-        match self {
-            Action::ClockBack | Action::Cut => 0,
-            Action::CutOutgoing => 1,
-            _ => bound - 1,
-        }
-    }
-}
-
 pub(crate) struct Injector {
-    pub(super) schedule: Schedule,
+    schedule: Schedule,
     records_points: bool,
     start: OnceCell<Duration>,
     /// The open windows, by their log entry.
@@ -99,7 +67,7 @@ struct FaultState {
 }
 
 /// A victim, and what one window allows for it.
-pub(super) struct Exposure {
+struct Exposure {
     window: usize,
     pub victim: Victim,
     kinds: Vec<Chaos>,
@@ -314,9 +282,7 @@ impl Injector {
             anchor: messages.split_last().map(|(message, earlier)| Anchor::new(message, earlier)),
         });
         self.faults.borrow_mut()[index].entry = Some(sim.state().entries.borrow().len());
-        let peer = fault.peer.as_ref().map(Target::from);
-        let undo =
-            victim.clone().inject(sim, kind, request, peer, |bound| fault.action.strength(bound));
+        let undo = victim.clone().inject(sim, injected(fault, request));
         self.faults.borrow_mut()[index].active = Some((*window, undo));
         self.restart_recording(index);
         after(sim, OVERLAP_DELAY, move |injector| {
@@ -356,6 +322,32 @@ impl Injector {
 impl Window {
     fn allowance(&self, kind: Chaos) -> Allowance {
         Allowance { target: self.label.clone(), kind: format!("{kind:?}") }
+    }
+}
+
+/// A search injects each kind at its full strength.
+fn injected(fault: &Fault, request: Option<Request>) -> Injected {
+    let peer = || Target::from(fault.peer.as_ref().expect("a partial partition has a peer"));
+    match fault.action {
+        Action::Kill => Injected::Kill,
+        Action::Pause => Injected::Pause,
+        Action::PowerOff => Injected::PowerLoss,
+        Action::Isolate => Injected::Partition,
+        Action::LoseReply => Injected::LostReply(request),
+        Action::DelayPackets => Injected::Latency(Duration::from_secs(1)),
+        Action::DropPackets => Injected::PacketLoss { rate: 0.5 },
+        Action::ClockForward => Injected::ClockSkew { seconds: 30.0 },
+        Action::ClockBack => Injected::ClockSkew { seconds: -30.0 },
+        Action::SlowDisk => Injected::SlowDisk(Duration::from_secs(1)),
+        Action::Cut => Injected::PartialPartition(peer(), Direction::Both),
+        Action::CutOutgoing => Injected::PartialPartition(peer(), Direction::Outgoing),
+        Action::CutIncoming => Injected::PartialPartition(peer(), Direction::Incoming),
+        Action::Reset => Injected::ConnectionReset,
+        Action::FailLookups => Injected::DnsFailure,
+        Action::Duplicate => Injected::DuplicateDatagrams,
+        Action::Reorder => Injected::ReorderDatagrams,
+        Action::Terminate => Injected::Terminate,
+        Action::FillDisk => Injected::FullDisk,
     }
 }
 
@@ -402,86 +394,4 @@ fn after(sim: Sim, delay: Duration, action: impl FnOnce(&Injector) + Send + 'sta
         }
         action(&sim.injector());
     });
-}
-
-impl Sim {
-    pub(crate) fn open_window(self, entry: usize, target: Target, kinds: Vec<Chaos>) {
-        let injector = self.injector();
-        let mut label = target.to_string();
-        injector.targets.borrow_mut().push(label.clone());
-        let calls = injector.targets.borrow().iter().filter(|known| **known == label).count();
-        if calls > 1 {
-            label += &format!(" ({} `chaos` call)", ordinal(calls as u32));
-        }
-        let window = Window { target, label, kinds };
-        injector
-            .trace
-            .borrow_mut()
-            .allowances
-            .extend(window.kinds.iter().map(|kind| window.allowance(*kind)));
-        injector.windows.borrow_mut().insert(entry, window);
-        if injector.start.set(self.elapsed()).is_ok() {
-            self.observe_io();
-        }
-        let now = injector.now(self);
-        for (index, fault) in injector.schedule.faults.iter().enumerate() {
-            if let Moment::Time(time) = fault.moment
-                && time >= now
-            {
-                after(self, time - now, move |injector| {
-                    injector.begin_at(self, index, &Moment::Time(time))
-                });
-            }
-        }
-        if injector.schedule.faults.is_empty() {
-            for tick in TICKS.map(Duration::from_secs) {
-                after(self, tick, move |injector| {
-                    injector.record_all(self, &Moment::Time(now + tick))
-                });
-            }
-        }
-    }
-
-    pub(crate) fn close_window(self, entry: usize) {
-        let injector = self.injector();
-        injector.windows.borrow_mut().remove(&entry);
-        injector.trace.borrow_mut().length = injector.now(self);
-        for index in 0..injector.schedule.faults.len() {
-            if injector.faults.borrow()[index]
-                .active
-                .as_ref()
-                .is_some_and(|(window, _)| *window == entry)
-            {
-                injector.end(index);
-            }
-        }
-    }
-
-    pub(crate) fn take_trace(self) -> Trace {
-        let state = self.state();
-        let Some(injector) = &state.injector else { return Trace::default() };
-        let mut trace = injector.trace.take();
-        if !injector.windows.borrow().is_empty() {
-            trace.length = injector.now(self);
-        }
-        let reports = self.world.faults();
-        for (index, fault) in injector.schedule.faults.iter().enumerate() {
-            if let Some((start, entry)) =
-                trace.starts[index].as_mut().zip(injector.faults.borrow()[index].entry)
-            {
-                let is_void = fault.action == Action::Pause && fault.duration.is_zero();
-                start.has_effect = state.entries.borrow()[entry].has_effect(&reports) && !is_void;
-            }
-        }
-        injector.recorder.take().finish(
-            self,
-            injector.start.get().copied().unwrap_or_default(),
-            &mut trace,
-        );
-        trace
-    }
-
-    fn injector(self) -> Rc<Injector> {
-        self.state().injector.clone().expect("the run has a schedule")
-    }
 }

@@ -14,7 +14,7 @@ const TLS_RECORDS: std::ops::RangeInclusive<u8> = 20..=23;
 
 /// The words of the message at which a fault has started.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Anchor {
+pub(crate) struct Anchor {
     words: Vec<String>,
     /// For each earlier call of this kind, a bit for each of the words that it had.
     earlier: Vec<u8>,
@@ -46,7 +46,7 @@ impl Anchor {
 }
 
 /// The word may follow a letter, because a binary length in front of it can look like one.
-pub(super) fn contains(message: &[u8], word: &str) -> bool {
+pub(crate) fn contains(message: &[u8], word: &str) -> bool {
     let mut starts =
         (0..message.len()).filter(|start| message[*start..].starts_with(word.as_bytes()));
     starts.any(|start| !message.get(start + word.len()).is_some_and(u8::is_ascii_alphabetic))

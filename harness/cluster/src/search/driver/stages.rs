@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::plan::{self, Durations, Passed, Plan, Planner};
-use super::schedule::Schedule;
+use super::plan::{self, Passed, Plan, Planner};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
-use super::trace::{Detail, Trace};
 use super::trial::{Executor, Trial};
+use crate::search::shared::durations::Durations;
+use crate::search::shared::schedule::Schedule;
+use crate::search::shared::trace::{Detail, Trace};
 use crate::seeds::not_deterministic;
 
 /// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.

@@ -17,11 +17,11 @@ use harness_sim::fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Detail;
 use super::progress::with_progress;
 use super::stages::{self, Outcome, Task};
 use super::trial::{Executor, Run, tail};
 use crate::directory::{Directory, PARENT};
+use crate::search::shared::trace::Detail;
 use crate::seeds::test_name;
 
 /// Has the test process's ID and the directory with the files below, as `ID:PATH`.

@@ -20,7 +20,7 @@ const WORD_MIN: usize = 3;
 const COMPARED_BYTES: usize = 96;
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Point {
+pub(crate) struct Point {
     pub victim: String,
     pub is_pod: bool,
     pub moment: Moment,
@@ -34,7 +34,7 @@ pub(super) struct Point {
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Rank {
+pub(crate) struct Rank {
     pub class: u64,
     /// 0 for something new. It grows with the logarithm of the number of similar points before.
     pub level: u32,
@@ -45,7 +45,7 @@ pub(super) struct Rank {
 }
 
 #[derive(Default)]
-pub(super) struct Ranker {
+pub(crate) struct Ranker {
     /// A hash of each victim's previous call.
     previous: BTreeMap<u64, u64>,
     /// The number of shapes of each kind of call.
@@ -77,7 +77,7 @@ impl Ranker {
 }
 
 #[derive(Default)]
-pub(super) struct Counter(BTreeMap<u64, u32>);
+pub(crate) struct Counter(BTreeMap<u64, u32>);
 
 impl Counter {
     /// Returns how often `key` has been counted before.
@@ -88,19 +88,19 @@ impl Counter {
 }
 
 /// Maps 0, 1, 2, 3, 4 to 0, 1, 2, 2, 3.
-pub(super) fn log(count: u32) -> u32 {
+pub(crate) fn log(count: u32) -> u32 {
     u32::BITS - count.leading_zeros()
 }
 
 /// The result is only compared for equality, so it need not be stable between Rust releases.
-pub(super) fn hash(value: impl Hash) -> u64 {
+pub(crate) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
 }
 
 /// Returns the readable words of a message.
-pub(super) fn words(bytes: &[u8]) -> Vec<&str> {
+pub(crate) fn words(bytes: &[u8]) -> Vec<&str> {
     let bytes = &bytes[..bytes.len().min(COMPARED_BYTES)];
     let runs = bytes.split(|byte| !byte.is_ascii_alphabetic()).filter(|run| run.len() >= WORD_MIN);
     runs.filter_map(|run| str::from_utf8(run).ok()).collect()

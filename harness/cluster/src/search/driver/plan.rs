@@ -8,73 +8,14 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
-use super::points::{Counter, Point, hash, log};
-use super::schedule::{Action, Call, Fault, Moment, Schedule};
-use super::trace::Trace;
-use crate::Builder;
+use crate::search::shared::durations::{Choice, Durations, is_instant};
+use crate::search::shared::points::{Counter, Point, hash, log};
+use crate::search::shared::schedule::{Action, Call, Fault, Moment, Schedule};
+use crate::search::shared::trace::Trace;
 
-const DEFAULT_DURATIONS: Durations = Durations {
-    // Shorter than typical election timeouts.
-    short: Duration::from_millis(500),
-    // As long as the longest random chaos, which outlasts typical leases.
-    long: Duration::from_secs(45),
-};
 const RANDOM_FAULTS_MAX: u64 = 6;
 /// The cost of the first fault at a repeat. Each further one there costs one more.
 const REPEAT_COST: u32 = 2;
-
-#[derive(Clone, Copy)]
-pub(super) struct Durations {
-    pub short: Duration,
-    long: Duration,
-}
-
-/// A fault that could start at a point.
-#[derive(Clone, Copy)]
-pub(super) struct Choice<'a> {
-    action: Action,
-    peer: Option<&'a String>,
-    duration: Duration,
-}
-
-impl Durations {
-    pub fn of(builder: &Builder) -> Self {
-        let range = builder.fault_durations.as_ref();
-        range.map_or(DEFAULT_DURATIONS, |range| Durations {
-            short: *range.start(),
-            long: *range.end(),
-        })
-    }
-
-    /// `length` is the duration of chaos in the run.
-    pub fn choices(self, point: &Point, length: Duration) -> Vec<Choice<'_>> {
-        let remaining = length.saturating_sub(point.at);
-        // If the long fault would outlast the test, its recovery would never be seen.
-        let fitting = Duration::from_secs(remaining.as_secs() * 2 / 3);
-        let fits = fitting.as_secs() >= 2
-            && fitting > self.short
-            && remaining < self.long + self.long / 10;
-        let mut choices = Vec::new();
-        for &action in &point.actions {
-            let mut durations = match action {
-                _ if is_instant(point, action) => vec![Duration::ZERO],
-                // After its shutdown, a program is as absent as after a kill.
-                Action::Terminate if point.actions.contains(&Action::Kill) => vec![self.short],
-                _ if fits => vec![self.short, fitting, self.long],
-                _ => vec![self.short, self.long],
-            };
-            durations.dedup();
-            let peers = match action.peer_word() {
-                Some(_) => Vec::from_iter(point.peers.iter().map(Some)),
-                None => vec![None],
-            };
-            for peer in peers {
-                choices.extend(durations.iter().map(|&duration| Choice { action, peer, duration }));
-            }
-        }
-        choices
-    }
-}
 
 /// The schedules of a stage that fit its budget.
 pub(super) struct Plan {
@@ -344,10 +285,6 @@ fn candidates<'a>(
         }
     }
     all
-}
-
-fn is_instant(point: &Point, action: Action) -> bool {
-    action == Action::Reset || (point.is_pod && matches!(action, Action::Kill | Action::Terminate))
 }
 
 /// Gradual faults depend less on the exact call.

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use super::plan::whole_millis;
-use super::schedule::{Call, Fault, Moment, Schedule};
 use super::stages::Task;
-use super::trace::Detail;
 use super::trial::{Executor, Trial};
+use crate::search::shared::schedule::{Call, Fault, Moment, Schedule};
+use crate::search::shared::trace::Detail;
 
 pub(super) struct Failing {
     pub schedule: Schedule,

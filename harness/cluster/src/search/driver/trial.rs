@@ -9,8 +9,9 @@ use std::process::ExitStatus;
 use harness_sim::fork::RunProcess;
 use serde::{Deserialize, Serialize};
 
-use super::{Detail, Schedule, Trace};
 use crate::execution::Execution;
+use crate::search::shared::schedule::Schedule;
+use crate::search::shared::trace::{Detail, Trace};
 use crate::seeds::{jobs, run_until_failure};
 use crate::stuck::INCONCLUSIVE;
 use crate::timeline;

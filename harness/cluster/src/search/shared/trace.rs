@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Schedule;
 use super::pins::Anchor;
 use super::points::Point;
+use super::schedule::Schedule;
 
 /// What a run records besides its result. None of it changes the run.
 #[derive(Clone, Copy, Debug)]
@@ -28,14 +28,14 @@ impl Detail {
 
 /// One kind of fault in one `chaos` call.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Allowance {
+pub(crate) struct Allowance {
     pub target: String,
     pub kind: String,
 }
 
 /// A fault that has started.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Start {
+pub(crate) struct Start {
     /// The time since the start of chaos.
     pub at: Duration,
     pub allowances: Vec<Allowance>,
@@ -48,20 +48,20 @@ pub(super) struct Start {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Trace {
     /// By the fault's index.
-    pub(super) starts: Vec<Option<Start>>,
-    pub(super) allowances: BTreeSet<Allowance>,
+    pub(crate) starts: Vec<Option<Start>>,
+    pub(crate) allowances: BTreeSet<Allowance>,
     /// Whether async code changed a file between a kill and the `await` at which it took effect.
-    pub(super) has_late_change: bool,
+    pub(crate) has_late_change: bool,
     /// The time from the start of chaos to its end.
-    pub(super) length: Duration,
+    pub(crate) length: Duration,
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
-    pub(super) points: Vec<Point>,
-    pub(super) counts: Counts,
+    pub(crate) points: Vec<Point>,
+    pub(crate) counts: Counts,
 }
 
 /// The totals of a run, including the points that were dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Counts {
+pub(crate) struct Counts {
     pub calls: usize,
     pub points_without_repeats: usize,
     /// The faults that could start at all points.

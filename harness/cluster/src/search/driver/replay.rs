@@ -1,0 +1,43 @@
+//! The command that repeats one run of a search.
+
+use super::isolation;
+use crate::search::shared::schedule::Schedule;
+use crate::seeds::{number_from_env, test_command};
+
+/// Writes and reads the command that repeats one run of a search.
+pub(super) struct Replay {
+    test: String,
+    /// 1 for a test's first search.
+    number: usize,
+}
+
+impl Replay {
+    pub fn new() -> Self {
+        Replay { test: test_command(), number: isolation::finished_searches() + 1 }
+    }
+
+    pub fn command(&self, schedule: &Schedule) -> String {
+        let search = if self.number > 1 {
+            format!("ANATOMY_SEARCH={} ", self.number)
+        } else {
+            String::new()
+        };
+        // Names of hosts and Kubernetes objects contain no quotes.
+        format!("{search}ANATOMY_SCHEDULE='{}' {}", schedule.one_line(), self.test)
+    }
+
+    #[track_caller]
+    pub fn requested(&self) -> Option<Schedule> {
+        let text = std::env::var_os("ANATOMY_SCHEDULE").filter(|text| !text.is_empty())?;
+        let is_selected = number_from_env("ANATOMY_SEARCH").unwrap_or(1) == self.number;
+        is_selected.then_some(parse(&text.to_string_lossy()))
+    }
+}
+
+#[track_caller]
+pub(super) fn parse(text: &str) -> Schedule {
+    match text.parse() {
+        Ok(schedule) => schedule,
+        Err(error) => panic!("{error}"),
+    }
+}

@@ -1,0 +1,72 @@
+//! How long faults last, and which faults that gives at a point. The recorder counts them, and the
+//! planner chooses among them.
+
+use std::time::Duration;
+
+use super::points::Point;
+use super::schedule::Action;
+use crate::Builder;
+
+const DEFAULT_DURATIONS: Durations = Durations {
+    // Shorter than typical election timeouts.
+    short: Duration::from_millis(500),
+    // As long as the longest random chaos, which outlasts typical leases.
+    long: Duration::from_secs(45),
+};
+
+#[derive(Clone, Copy)]
+pub(crate) struct Durations {
+    pub short: Duration,
+    pub long: Duration,
+}
+
+/// A fault that could start at a point.
+#[derive(Clone, Copy)]
+pub(crate) struct Choice<'a> {
+    pub action: Action,
+    pub peer: Option<&'a String>,
+    pub duration: Duration,
+}
+
+impl Durations {
+    pub fn of(builder: &Builder) -> Self {
+        let range = builder.fault_durations.as_ref();
+        range.map_or(DEFAULT_DURATIONS, |range| Durations {
+            short: *range.start(),
+            long: *range.end(),
+        })
+    }
+
+    /// `length` is the duration of chaos in the run.
+    pub fn choices(self, point: &Point, length: Duration) -> Vec<Choice<'_>> {
+        let remaining = length.saturating_sub(point.at);
+        // If the long fault would outlast the test, its recovery would never be seen.
+        let fitting = Duration::from_secs(remaining.as_secs() * 2 / 3);
+        let fits = fitting.as_secs() >= 2
+            && fitting > self.short
+            && remaining < self.long + self.long / 10;
+        let mut choices = Vec::new();
+        for &action in &point.actions {
+            let mut durations = match action {
+                _ if is_instant(point, action) => vec![Duration::ZERO],
+                // After its shutdown, a program is as absent as after a kill.
+                Action::Terminate if point.actions.contains(&Action::Kill) => vec![self.short],
+                _ if fits => vec![self.short, fitting, self.long],
+                _ => vec![self.short, self.long],
+            };
+            durations.dedup();
+            let peers = match action.peer_word() {
+                Some(_) => Vec::from_iter(point.peers.iter().map(Some)),
+                None => vec![None],
+            };
+            for peer in peers {
+                choices.extend(durations.iter().map(|&duration| Choice { action, peer, duration }));
+            }
+        }
+        choices
+    }
+}
+
+pub(crate) fn is_instant(point: &Point, action: Action) -> bool {
+    action == Action::Reset || (point.is_pod && matches!(action, Action::Kill | Action::Terminate))
+}

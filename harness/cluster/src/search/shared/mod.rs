@@ -1,0 +1,12 @@
+//! What passes between the driver and a run. It crosses a process boundary, so it is plain data.
+//!
+//! * `schedule`: the faults of one run, and their text form
+//! * `trace`: what a run passes back, with the `points` at which another fault could start
+//! * `pins`: the words of the message at which a fault has started
+//! * `durations`: how long a fault at a point can last
+
+pub(super) mod durations;
+pub(super) mod pins;
+pub(super) mod points;
+pub(super) mod schedule;
+pub(super) mod trace;
