@@ -10,7 +10,7 @@ use crate::causes::amount::Amount;
 use crate::runs::RunSummary;
 use crate::story::{Line, LineKind, timeline};
 use crate::wording::Basis;
-use harness_scenario::internal::causes::{Evidence, Graph, recorded};
+use harness_scenario::internal::causes::{Evidence, Graph, NodeId, StateId, StepId, recorded};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Link, State, StateClass, StateKind};
 
@@ -21,17 +21,18 @@ const ADDED_MAX: usize = 3;
 pub(super) struct Findings {
     pub graph: Graph,
     /// What follows the text of a node.
-    remarks: BTreeMap<usize, String>,
+    remarks: BTreeMap<NodeId, String>,
     notes: Vec<String>,
+    tails: Vec<String>,
 }
 
 impl Findings {
     /// Starts from the recorded graph, without the refuted steps and the states that belong to them.
     pub fn new(on: &Experiments) -> Result<Self, String> {
         let mut graph = on.base.graph(&on.scenario);
-        for node in 0..graph.nodes.len() {
-            let kind = graph.nodes[node].kind;
-            let Some(step) = graph.nodes[node].link.step else { continue };
+        for node in graph.ids() {
+            let kind = graph[node].kind;
+            let Some(step) = graph[node].link.step else { continue };
             let Some(removal) = on.planned(step).and_then(|it| on.found.removal_of(it)) else {
                 continue;
             };
@@ -50,8 +51,7 @@ impl Findings {
 
     /// Returns the states that have a node and overlap a failure.
     fn states_during(&self, on: &Experiments, failure: &Failure) -> Vec<usize> {
-        let all =
-            self.graph.of_kind(LineKind::State).filter_map(|n| self.graph.nodes[n].link.state);
+        let all = self.graph.of_kind(LineKind::State).filter_map(|n| self.graph[n].link.state);
         all.filter(|n| on.states()[*n].overlaps(failure.window.start, failure.window.end)).collect()
     }
 
@@ -62,7 +62,7 @@ impl Findings {
     }
 
     /// Confirms the edge between two nodes, unless a longer path already joins them.
-    fn link(&mut self, from: usize, to: usize) {
+    fn link(&mut self, from: NodeId, to: NodeId) {
         let graph = &mut self.graph;
         if graph.causes(to).any(|it| it == from)
             || !(graph.leads(from, to) || graph.leads(to, from))
@@ -71,11 +71,14 @@ impl Findings {
         }
     }
 
-    fn confirm_step(&mut self, on: &Experiments, step: usize) -> Option<usize> {
+    fn confirm_step(&mut self, on: &Experiments, step: usize) -> Option<NodeId> {
         let run = on.base.records();
         let link = run.link(run.announcement(step)?);
-        let node = self.graph.step(step).unwrap_or_else(|| self.graph.add(LineKind::Step, link));
-        self.graph.nodes[node].evidence = Evidence::Confirmed;
+        let node = self
+            .graph
+            .node_of_step(StepId(step))
+            .unwrap_or_else(|| self.graph.add(LineKind::Step, link));
+        self.graph[node].evidence = Evidence::Confirmed;
         Some(node)
     }
 
@@ -85,26 +88,30 @@ impl Findings {
         }
     }
 
-    pub fn has_note_ending(&self, claim: &str) -> bool {
-        self.notes.iter().any(|it| it.ends_with(claim))
+    /// Notes what a failure does after its trigger has ended. Outages that overlap can share that tail,
+    /// and only the first one gets the note.
+    pub fn add_tail(&mut self, failure: &str, tail: String) {
+        if !self.tails.contains(&tail) {
+            self.add_note(format!("in this run, {failure} {tail}"));
+            self.tails.push(tail);
+        }
     }
 
     /// Adds an end. A tested one replaces an earlier end of the same step.
     pub fn add_end(&mut self, at: f64, step: Option<usize>, text: String, basis: Basis) {
         let graph = &mut self.graph;
-        let known = graph
-            .of_kind(LineKind::End)
-            .find(|n| step.is_some() && graph.nodes[*n].link.step == step);
+        let known =
+            graph.of_kind(LineKind::End).find(|n| step.is_some() && graph[*n].link.step == step);
         if known.is_some() && basis != Basis::Tested {
             return;
         }
         let node = known.unwrap_or_else(|| graph.add(LineKind::End, Link::default()));
         let evidence =
             if basis == Basis::Tested { Evidence::Confirmed } else { Evidence::Recorded };
-        graph.nodes[node].link = Link { at, step, ..Link::default() };
-        graph.nodes[node].evidence = evidence;
+        graph[node].link = Link { at, step, ..Link::default() };
+        graph[node].evidence = evidence;
         if let Some(start) =
-            step.and_then(|it| graph.step(it)).filter(|n| graph.nodes[*n].link.at < at)
+            step.and_then(|it| graph.node_of_step(StepId(it))).filter(|n| graph[*n].link.at < at)
         {
             graph.connect(start, node, evidence);
         }
@@ -113,7 +120,7 @@ impl Findings {
 
     /// Whether a state ends within one bucket of `at`.
     pub fn has_end_near(&self, at: f64) -> bool {
-        let mut ends = self.graph.of_kind(LineKind::End).map(|n| &self.graph.nodes[n].link);
+        let mut ends = self.graph.of_kind(LineKind::End).map(|n| &self.graph[n].link);
         ends.any(|it| it.step.is_none() && (it.at - at).abs() <= WIDTH as f64)
     }
 
@@ -143,8 +150,8 @@ impl Findings {
     fn nodes_of<'s>(
         &self,
         steps: impl DoubleEndedIterator<Item = &'s TestedStep<'s>>,
-    ) -> Vec<usize> {
-        steps.rev().filter_map(|it| self.graph.step(it.index)).collect()
+    ) -> Vec<NodeId> {
+        steps.rev().filter_map(|it| self.graph.node_of_step(StepId(it.index))).collect()
     }
 
     /// Attributes the states of a failure to its steps. The states in `needed` always get a node.
@@ -161,7 +168,7 @@ impl Findings {
                 added < ADDED_MAX && !owners.is_empty() && self.is_news(on, failure, state);
             let is_needed =
                 needed.contains(&index) && self.known_period(on, failure, index) == index;
-            let node = match self.graph.state(index) {
+            let node = match self.graph.node_of_state(StateId(index)) {
                 Some(node) => node,
                 None if is_news || is_needed => {
                     added += 1;
@@ -172,7 +179,7 @@ impl Findings {
             for owner in owners {
                 self.link(owner, node);
                 if self.graph.leads(owner, node) {
-                    self.graph.nodes[node].evidence = Evidence::Confirmed;
+                    self.graph[node].evidence = Evidence::Confirmed;
                 }
             }
         }
@@ -190,9 +197,10 @@ impl Findings {
     /// Adds the edges of a feedback loop, given as indexes of states that have nodes.
     pub fn add_loop(&mut self, on: &Experiments, failure: &Failure, edges: &[(usize, usize)]) {
         for (from, to) in edges {
-            let node = |state| self.graph.state(self.known_period(on, failure, state));
+            let node =
+                |state| self.graph.node_of_state(StateId(self.known_period(on, failure, state)));
             if let Some((from, to)) = node(*from).zip(node(*to)) {
-                self.graph.nodes[to].in_loop = true;
+                self.graph[to].in_loop = true;
                 self.graph.connect(from, to, Evidence::Confirmed);
             }
         }
@@ -203,12 +211,12 @@ impl Findings {
         for retest in on.retests.helpful.iter().filter(|it| it.change.to == "off") {
             for step in 0..on.base.steps.len() {
                 if on.planned(step).is_some_and(|it| it.is_switched_by(&retest.change.factor))
-                    && let Some(node) = self.graph.step(step)
+                    && let Some(node) = self.graph.node_of_step(StepId(step))
                 {
                     for node in
                         effects(on, &self.graph, node, &retest.run).into_iter().chain([node])
                     {
-                        self.graph.nodes[node].evidence = Evidence::Confirmed;
+                        self.graph[node].evidence = Evidence::Confirmed;
                     }
                 }
             }
@@ -227,11 +235,11 @@ impl Findings {
 }
 
 /// Returns the states that follow from a step's node, and that vanish or shrink in the run without it.
-fn effects(on: &Experiments, graph: &Graph, step: usize, without: &RunSummary) -> Vec<usize> {
+fn effects(on: &Experiments, graph: &Graph, step: NodeId, without: &RunSummary) -> Vec<NodeId> {
     let mut nodes =
         Vec::from_iter(graph.of_kind(LineKind::State).filter(|n| graph.leads(step, *n)));
     nodes.retain(|n| {
-        let state = graph.nodes[*n].link.state.and_then(|it| on.states().get(it));
+        let state = graph[*n].link.state.and_then(|it| on.states().get(it));
         state.is_some_and(|it| {
             shrinks_in(on, without, it, &(it.start - WIDTH as f64..on.base.ended()))
         })

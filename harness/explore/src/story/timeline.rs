@@ -1,7 +1,7 @@
 //! Words the cause graph as lines, in the graph's order.
 
 use harness_scenario::Scenario;
-use harness_scenario::internal::causes::{Evidence, Graph, Node};
+use harness_scenario::internal::causes::{Evidence, Graph, Node, NodeId};
 
 use super::{Line, LineKind, violation, words};
 use crate::runs::RunSummary;
@@ -12,7 +12,7 @@ pub(crate) fn of_graph(
     scenario: &Scenario,
     run: &RunSummary,
     graph: &Graph,
-    annotate: impl Fn(usize, &mut String),
+    annotate: impl Fn(NodeId, &mut String),
 ) -> Vec<Line> {
     let worst = violation::worst(run);
     let mut lines = Vec::from_iter(
@@ -24,7 +24,7 @@ pub(crate) fn of_graph(
     // The last line and the lines that it is indented under, by depth.
     let mut parents = Vec::new();
     for place in &places {
-        let node = &graph.nodes[place.node];
+        let node = &graph[place.node];
         let causes = Vec::from_iter(graph.causes(place.node).filter_map(line_of));
         let parent =
             parents.iter().rposition(|it| node.kind != LineKind::End && causes.contains(it));

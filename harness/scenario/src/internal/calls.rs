@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::internal::manifests::InstalledWorkload;
 use crate::outcome::TimelineEntry;
 use crate::platform::{Profile, Role, Schema};
-use crate::{Action, ChangeAction, Journey, ObjectAction, Scenario, Settings};
+use crate::{Action, ChangeAction, Journey, Scenario, Settings};
 
 /// A call within a journey.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,29 +121,6 @@ impl Calls {
             (Some(object), ..) => self.service_of_object(object),
             (_, None, Some(pod)) => self.service_of_pod(pod).or(entry.service()),
             _ => entry.service(),
-        }
-    }
-
-    /// Returns the services to which an action is confined; none if it can affect any.
-    pub fn services_of_action(&self, action: &Action) -> Vec<&str> {
-        let known = |name: &str| self.is_shared.get_key_value(name).map(|(name, _)| name.as_str());
-        match action {
-            Action::Object(ObjectAction::Patch(it, _) | ObjectAction::Delete(it)) => {
-                Vec::from_iter(self.service_of_object(&it.object))
-            }
-            Action::Change(ChangeAction::Surge { journey, .. }) => {
-                self.needs.get(journey).into_iter().flatten().map(String::as_str).collect()
-            }
-            Action::Fault(_) => {
-                let named =
-                    |part: &str| known(part.trim().strip_prefix("service ")?.split(' ').next()?);
-                let mut action = action.clone();
-                let sides = action.targets_mut().into_iter();
-                let sides = sides
-                    .filter_map(|it| it.text().split(',').map(named).collect::<Option<Vec<_>>>());
-                sides.flatten().collect()
-            }
-            _ => Vec::from_iter(action.service().and_then(known)),
         }
     }
 }

@@ -3,6 +3,8 @@
 //! The graph words nothing: a node only holds the run's record. Views get their nodes from
 //! [`Graph::timeline`] and their edges from [`Graph::causes`], and neither returns a refuted one.
 
+use std::ops::{Index, IndexMut};
+
 use serde::{Deserialize, Serialize};
 
 use super::Records;
@@ -27,6 +29,18 @@ pub enum NodeKind {
     /// Any other remark.
     Note,
 }
+
+/// A node's position in its graph.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodeId(usize);
+
+/// A position in a run's steps.
+#[derive(Clone, Copy)]
+pub struct StepId(pub usize);
+
+/// A position in a run's states.
+#[derive(Clone, Copy)]
+pub struct StateId(pub usize);
 
 /// What is known about a node's or an edge's part in the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +70,8 @@ impl Node {
 
 #[derive(Clone, Copy)]
 struct Edge {
-    from: usize,
-    to: usize,
+    from: NodeId,
+    to: NodeId,
     evidence: Evidence,
 }
 
@@ -67,7 +81,7 @@ pub struct Place {
     pub at: f64,
     /// The length of the longest chain of causes at the same time.
     rank: usize,
-    pub node: usize,
+    pub node: NodeId,
 }
 
 /// A timeline entry that reports a linked step or state.
@@ -82,62 +96,81 @@ pub struct LinkedEntry {
 
 #[derive(Default)]
 pub struct Graph {
-    pub nodes: Vec<Node>,
+    nodes: Vec<Node>,
     edges: Vec<Edge>,
 }
 
+impl Index<NodeId> for Graph {
+    type Output = Node;
+
+    fn index(&self, node: NodeId) -> &Node {
+        &self.nodes[node.0]
+    }
+}
+
+impl IndexMut<NodeId> for Graph {
+    fn index_mut(&mut self, node: NodeId) -> &mut Node {
+        &mut self.nodes[node.0]
+    }
+}
+
 impl Graph {
-    pub fn add(&mut self, kind: NodeKind, link: Link) -> usize {
+    /// Returns the nodes so far, including refuted ones.
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (0..self.nodes.len()).map(NodeId)
+    }
+
+    pub fn add(&mut self, kind: NodeKind, link: Link) -> NodeId {
         self.nodes.push(Node { kind, link, evidence: Evidence::Recorded, in_loop: false });
-        self.nodes.len() - 1
+        NodeId(self.nodes.len() - 1)
     }
 
     /// Adds an edge, or replaces its evidence.
-    pub fn connect(&mut self, from: usize, to: usize, evidence: Evidence) {
+    pub fn connect(&mut self, from: NodeId, to: NodeId, evidence: Evidence) {
         self.disconnect(from, to);
         self.edges.extend((from != to).then_some(Edge { from, to, evidence }));
     }
 
-    pub fn disconnect(&mut self, from: usize, to: usize) {
+    pub fn disconnect(&mut self, from: NodeId, to: NodeId) {
         self.edges.retain(|it| it.from != from || it.to != to);
     }
 
     /// Refutes a node and all its edges.
-    pub fn refute(&mut self, node: usize) {
-        self.nodes[node].evidence = Evidence::Refuted;
+    pub fn refute(&mut self, node: NodeId) {
+        self[node].evidence = Evidence::Refuted;
         for edge in self.edges.iter_mut().filter(|it| it.from == node || it.to == node) {
             edge.evidence = Evidence::Refuted;
         }
     }
 
     /// Returns the nodes of a kind that are not refuted.
-    pub fn of_kind(&self, kind: NodeKind) -> impl Iterator<Item = usize> {
-        self.standing().filter(move |n| self.nodes[*n].kind == kind)
+    pub fn of_kind(&self, kind: NodeKind) -> impl Iterator<Item = NodeId> {
+        self.standing().filter(move |n| self[*n].kind == kind)
     }
 
-    pub fn step(&self, step: usize) -> Option<usize> {
-        self.of_kind(NodeKind::Step).find(|n| self.nodes[*n].link.step == Some(step))
+    pub fn node_of_step(&self, StepId(step): StepId) -> Option<NodeId> {
+        self.of_kind(NodeKind::Step).find(|n| self[*n].link.step == Some(step))
     }
 
-    pub fn state(&self, state: usize) -> Option<usize> {
-        self.of_kind(NodeKind::State).find(|n| self.nodes[*n].link.state == Some(state))
+    pub fn node_of_state(&self, StateId(state): StateId) -> Option<NodeId> {
+        self.of_kind(NodeKind::State).find(|n| self[*n].link.state == Some(state))
     }
 
-    pub fn causes(&self, node: usize) -> impl Iterator<Item = usize> {
+    pub fn causes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let own = self.edges.iter().filter(move |it| it.to == node);
         own.filter(|it| it.evidence != Evidence::Refuted).map(|it| it.from)
     }
 
     /// Whether the nodes are the same, or a path leads from one to the other.
-    pub fn leads(&self, from: usize, to: usize) -> bool {
+    pub fn leads(&self, from: NodeId, to: NodeId) -> bool {
         let mut seen = vec![false; self.nodes.len()];
         let mut open = vec![to];
         while let Some(node) = open.pop() {
-            if !std::mem::replace(&mut seen[node], true) {
+            if !std::mem::replace(&mut seen[node.0], true) {
                 open.extend(self.causes(node));
             }
         }
-        seen[from]
+        seen[from.0]
     }
 
     /// Returns the nodes in order of time, and a cause before its simultaneous effect.
@@ -145,22 +178,21 @@ impl Graph {
     /// A request that starts at 9 s can fail because of a fault at 10 s, so a state up to one bucket
     /// before its cause gets the cause's time. An older state keeps its time: the cause prolongs it.
     pub fn timeline(&self) -> Vec<Place> {
-        let all = self.nodes.iter().enumerate();
         let mut places =
-            Vec::from_iter(all.map(|(node, it)| Place { at: it.link.at, rank: 0, node }));
+            Vec::from_iter(self.ids().map(|node| Place { at: self[node].link.at, rank: 0, node }));
         let edges = self.acyclic_edges();
         for _ in &self.nodes {
             for edge in &edges {
-                let cause = places[edge.from];
-                let effect = &self.nodes[edge.to];
+                let cause = places[edge.from.0];
+                let effect = &self[edge.to];
                 let slack = if effect.kind == NodeKind::State { WIDTH as f64 } else { 1.0 };
                 let after = Place { rank: cause.rank + 1, node: edge.to, ..cause };
-                if after > places[edge.to] && cause.at - effect.link.at <= slack {
-                    places[edge.to] = after;
+                if after > places[edge.to.0] && cause.at - effect.link.at <= slack {
+                    places[edge.to.0] = after;
                 }
             }
         }
-        let mut places = Vec::from_iter(self.standing().map(|n| places[n]));
+        let mut places = Vec::from_iter(self.standing().map(|n| places[n.0]));
         places.sort_by(|one, other| one.at.total_cmp(&other.at).then(one.rank.cmp(&other.rank)));
         places
     }
@@ -169,7 +201,7 @@ impl Graph {
     pub fn entries(&self, run: Records) -> Vec<LinkedEntry> {
         let mut all: Vec<LinkedEntry> = Vec::new();
         for Place { rank, node, .. } in self.timeline() {
-            let node = &self.nodes[node];
+            let node = &self[node];
             let Some(entry) = node.entry(run) else { continue };
             if all.iter().all(|it| it.entry != entry) {
                 let step = node.link.step.filter(|_| node.kind == NodeKind::Step);
@@ -186,13 +218,13 @@ impl Graph {
         all.filter(|entry| standing.iter().all(|it| it.entry != *entry)).collect()
     }
 
-    fn standing(&self) -> impl Iterator<Item = usize> {
-        (0..self.nodes.len()).filter(|n| self.nodes[*n].evidence != Evidence::Refuted)
+    fn standing(&self) -> impl Iterator<Item = NodeId> {
+        self.ids().filter(|n| self[*n].evidence != Evidence::Refuted)
     }
 
     /// Opens each loop at the edge that goes furthest back in time.
     fn acyclic_edges(&self) -> Vec<Edge> {
-        let delay = |it: &Edge| self.nodes[it.to].link.at - self.nodes[it.from].link.at;
+        let delay = |it: &Edge| self[it.to].link.at - self[it.from].link.at;
         let mut edges = self.edges.clone();
         edges.sort_by(|one, other| delay(other).total_cmp(&delay(one)));
         let mut acyclic = Graph { nodes: self.nodes.clone(), edges: Vec::new() };
@@ -215,13 +247,13 @@ mod tests {
             graph.add(NodeKind::State, Link { at, ..Link::default() });
         }
         for &[from, to] in edges {
-            graph.connect(from, to, Evidence::Recorded);
+            graph.connect(NodeId(from), NodeId(to), Evidence::Recorded);
         }
         graph
     }
 
     fn order(graph: &Graph) -> Vec<usize> {
-        graph.timeline().iter().map(|it| it.node).collect()
+        graph.timeline().iter().map(|place| place.node.0).collect()
     }
 
     #[test]
@@ -235,8 +267,8 @@ mod tests {
     #[test]
     fn refuted_node_is_neither_shown_nor_linked() {
         let mut graph = graph(&[1.0, 2.0, 3.0], &[[0, 1], [1, 2]]);
-        graph.refute(1);
+        graph.refute(NodeId(1));
         assert_eq!(order(&graph), [0, 2]);
-        assert!(!graph.leads(0, 2) && graph.causes(2).next().is_none());
+        assert!(!graph.leads(NodeId(0), NodeId(2)) && graph.causes(NodeId(2)).next().is_none());
     }
 }

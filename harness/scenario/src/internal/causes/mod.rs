@@ -9,5 +9,5 @@ mod graph;
 pub mod recorded;
 mod records;
 
-pub use graph::{Evidence, Graph, LinkedEntry, Node, NodeKind, Place};
+pub use graph::{Evidence, Graph, LinkedEntry, Node, NodeId, NodeKind, Place, StateId, StepId};
 pub use records::{Records, announcements};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Evidence, Graph, NodeKind, Records};
+use super::{Evidence, Graph, NodeId, NodeKind, Records, StateId, StepId};
 use crate::internal::Calls;
 use crate::outcome::buckets::WIDTH;
 use crate::outcome::event_kind::MESH_RESTARTED;
@@ -64,7 +64,7 @@ pub fn graph(scenario: &Scenario, settings: &Settings, run: Records) -> Graph {
     }
     add_hidden_changes(&mut graph, states);
     for link in parts.iter().flat_map(Recorded::recorded_ends) {
-        if graph.nodes.iter().all(|it| !it.link.is_like(link)) {
+        if graph.ids().all(|node| !graph[node].link.is_like(link)) {
             graph.add(NodeKind::End, link.clone());
         }
     }
@@ -102,29 +102,29 @@ fn add_chain(graph: &mut Graph, chain: &Chain) {
 }
 
 /// Whether a node stands for link `n`. A state gets another node only for a later, new cause.
-fn covers(graph: &Graph, node: usize, chain: &Chain, n: usize) -> bool {
-    let known = &graph.nodes[node].link;
+fn covers(graph: &Graph, node: NodeId, chain: &Chain, n: usize) -> bool {
+    let known = &graph[node].link;
     let link = &chain.links[n];
     let arrows = chain.arrows.iter().filter(|(_, to)| *to == n);
     let mut causes = arrows.filter_map(|(from, _)| chain.links.get(*from));
     known.is_like(link)
         && (link.is_action()
             || (known.at - link.at).abs() < 1.0
-            || causes.all(|cause| graph.causes(node).any(|it| graph.nodes[it].link.is_like(cause))))
+            || causes.all(|cause| graph.causes(node).any(|it| graph[it].link.is_like(cause))))
 }
 
 /// Adds a state, with edges from the earlier nodes that it refers to.
-pub fn add_state(graph: &mut Graph, states: &[State], state: usize) -> usize {
-    if let Some(known) = graph.state(state) {
+pub fn add_state(graph: &mut Graph, states: &[State], state: usize) -> NodeId {
+    if let Some(known) = graph.node_of_state(StateId(state)) {
         return known;
     }
     let node = graph.add(NodeKind::State, state_link(states, state));
     for reference in references(states, state) {
         let cause = match reference {
-            Reference::Step(n) => graph.step(n),
-            Reference::State(n) => graph.state(n),
+            Reference::Step(n) => graph.node_of_step(StepId(n)),
+            Reference::State(n) => graph.node_of_state(StateId(n)),
         };
-        if let Some(cause) = cause.filter(|it| graph.nodes[*it].link.at <= states[state].start) {
+        if let Some(cause) = cause.filter(|it| graph[*it].link.at <= states[state].start) {
             graph.connect(cause, node, Evidence::Recorded);
         }
     }
@@ -139,7 +139,8 @@ fn add_symptom(graph: &mut Graph, states: &[State], step: &StepOutcome) {
         shown.map(Symptom::name) == Some(symptom)
             && it.overlaps(step.decided_at(), step.decided_at())
     });
-    let is_new = |n: &usize| graph.nodes.iter().all(|it| it.link.kind != states[*n].kind.name());
+    let is_new =
+        |n: &usize| graph.ids().all(|node| graph[node].link.kind != states[*n].kind.name());
     let Some(seen) = seen.filter(is_new) else { return };
     for cause in referenced_states(states, seen) {
         if states[cause].kind.class() == StateClass::Harm {
@@ -151,8 +152,8 @@ fn add_symptom(graph: &mut Graph, states: &[State], step: &StepOutcome) {
 
 /// Chains omit a step's direct changes, which usually restate it. This restores those that do not.
 fn add_hidden_changes(graph: &mut Graph, states: &[State]) {
-    for node in 0..graph.nodes.len() {
-        let Some(state) = graph.nodes[node].link.state else { continue };
+    for node in graph.ids() {
+        let Some(state) = graph[node].link.state else { continue };
         for change in referenced_states(states, state) {
             if states[change].kind == StateKind::StreamLimit {
                 let change = add_state(graph, states, change);
