@@ -5,6 +5,7 @@
 //! non-fatal exceptions; it does not catch other panics. `resume_unwind` does not call the panic
 //! hook, which would report a bug or a crash.
 
+use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// An exception that linkerd's namer throws.
@@ -22,6 +23,14 @@ impl Exception {
     /// Throws the exception.
     pub fn throw(self) -> ! {
         resume_unwind(Box::new(self))
+    }
+}
+
+/// Returns what was null, if `error` is an [`Exception::NullPointer`].
+pub(super) fn null_reference<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a str> {
+    match error.downcast_ref()? {
+        Exception::NullPointer(what) => Some(what),
+        Exception::UnknownHost(_) => None,
     }
 }
 

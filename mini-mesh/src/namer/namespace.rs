@@ -3,6 +3,7 @@
 //! If updates have stopped, lookups still return the outdated services. The administration port
 //! shows this state; linkerd's did not.
 
+use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 use crate::Version;
 use crate::k8s::{EndpointsList, Event};
 use crate::namer::cache::{Effect, NsCache};
-use crate::namer::exception::{Exception, non_fatal};
+use crate::namer::exception::{Exception, non_fatal, null_reference};
 use crate::namer::service::Service;
 
 /// Minimum time between two events at INFO about failed lists.
@@ -120,7 +121,7 @@ impl Namespace {
     }
 
     /// Records a failed list.
-    pub(super) fn list_failed(&self, error: &dyn std::fmt::Display) {
+    pub(super) fn list_failed(&self, error: &(dyn Error + 'static)) {
         let now = Instant::now();
         let mut health = self.health.lock();
         health.list_failures += 1;
@@ -135,16 +136,17 @@ impl Namespace {
         drop(health);
         tracing::info!(
             kind = "mesh.namer.failed", namespace = %ns, failures, since,
+            meta.null = null_reference(error),
             "k8s failed to list endpoints of {ns}, attempt {failures}: {error}"
         );
     }
 
     /// Records that updates have stopped forever. linkerd logged nothing here.
-    pub(super) fn freeze(&self, error: &dyn std::fmt::Display) {
+    pub(super) fn freeze(&self, error: &(dyn Error + 'static)) {
         self.health.lock().frozen = Some(error.to_string());
         let ns = &self.name;
         tracing::info!(
-            kind = "mesh.namer.frozen", namespace = %ns,
+            kind = "mesh.namer.frozen", namespace = %ns, meta.null = null_reference(error),
             "the mesh's cache of namespace {ns} is stale from now on (linkerd logs nothing): \
              {error}"
         );

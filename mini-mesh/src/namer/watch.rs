@@ -31,7 +31,7 @@ pub async fn run(env: Env, api: Api, namespace: Arc<Namespace>) {
         match initialize(&api, &namespace).await {
             Ok(version) => break version,
             Err(error) => {
-                namespace.list_failed(&error);
+                namespace.list_failed(&*error);
                 tokio::time::sleep(waits.next_wait()).await;
             }
         }
@@ -80,7 +80,7 @@ impl EventConsumer {
         }
     }
 
-    fn stop(&mut self, error: &dyn std::fmt::Display) {
+    fn stop(&mut self, error: &(dyn std::error::Error + 'static)) {
         if !self.stopped {
             self.stopped = true;
             self.namespace.freeze(error);

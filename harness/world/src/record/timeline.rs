@@ -169,7 +169,7 @@ pub(super) fn entry(event: &Event, steps: &[StepOutcome], calendar: &Calendar) -
     if event.kind == kinds::NAMER_FROZEN
         && let Some(namespace) = event.fields.get("namespace")
     {
-        // The mini-mesh binary prints all fields of its events, so it logs no `meta.*` field.
+        // The mini-mesh binary prints all fields of its events, so it logs no `meta.summary`.
         let summary = format!(
             "the mesh's cache of namespace {namespace} is stale from now on \
              (linkerd logs nothing)"
