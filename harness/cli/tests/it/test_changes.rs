@@ -1,5 +1,7 @@
 //! `anatomy test` with spec changes and upgrades.
 
+mod helm;
+
 use crate::real_programs::can_run_python;
 use crate::test_command::{Ended, shell};
 

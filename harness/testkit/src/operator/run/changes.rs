@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::course::Goal;
 use super::expected::Expected;
+use super::spec_change;
 use super::trials::{Stop, Trial, Trials, Variant};
-use super::{hooks, spec_change};
 use crate::operator::change::input;
 use crate::operator::change::oracle::Oracle;
 use crate::operator::checks::{end_state, permissions};
@@ -154,8 +154,6 @@ fn judge_upgrade(trials: &Trials<'_>, old: &Operator) -> Result<RunResult, Stop>
     let goal = Goal::Fresh(Arc::new(oracle.clone()));
     let mut trial = trials.play(workload.to_vec(), changes.to_vec(), goal, None)?;
     warn_of_regenerated(&oracle, &mut trial, "the upgrade");
-    let tasks = oracle.fresh.objects.list("jobs").chain(oracle.fresh.objects.list("pods"));
-    trial.run.warnings.extend(tasks.filter_map(hooks::warn_of_install_failure));
     let mut earlier = trial.run.history.iter().take_while(|it| !it.is_upgrade());
     if !earlier.any(|it| it.is_accepted_write() && !it.is_report()) {
         let why = "the old version wrote nothing, so there is nothing to upgrade; apply a sample before the upgrade";

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::expected::Expected;
 use super::stage::{Stage, WORKLOAD};
-use super::upgrade;
+use super::{hooks, upgrade};
 use crate::operator::checks::evidence::{Observed, Purpose, Running, Settling, TimedOut, Timing};
 use crate::operator::checks::{Checks, end_state, rest};
 use crate::operator::compare::end_state::EndState;
@@ -91,8 +91,15 @@ impl Director<'_> {
         }
         mirror.lock().begin();
         match pods {
-            Some(pods) => self.start_pods(pods, timing).await,
+            Some(pods) => self.start_pods(pods, timing),
             None => self.start_replicas(timing),
+        }
+        if timing != Timing::Late {
+            hooks::await_installed(self.stage, "pre-install").await?;
+            if pods.is_some() {
+                self.await_workloads().await;
+            }
+            hooks::await_installed(self.stage, "post-install").await?;
         }
         sleep(HEAD_START).await;
         for (number, step) in case.workload.iter().enumerate() {
@@ -170,9 +177,9 @@ impl Director<'_> {
         }
     }
 
-    /// Lets the containers start, and waits until the installed workloads are ready, unless they start late.
-    async fn start_pods(&self, pods: &Pods, timing: Timing) {
-        let Stage { world, injector, mirror, installed, warnings, .. } = self.stage;
+    /// Lets the containers start.
+    fn start_pods(&self, pods: &Pods, timing: Timing) {
+        let Stage { world, injector, .. } = self.stage;
         if timing == Timing::Late {
             return pods.runtime.open_at(injector.extend(DOWNTIME));
         }
@@ -180,17 +187,19 @@ impl Director<'_> {
             world.set_link(&node, GATEWAY, Link::with_latency(SLOW_LINK));
         }
         pods.runtime.open_at(Duration::ZERO);
+    }
+
+    /// Waits until the installed workloads are ready.
+    async fn await_workloads(&self) {
+        let Stage { mirror, installed, .. } = self.stage;
         loop {
             sleep(TICK).await;
-            let Some(unready) = workloads::find_unready(installed, &mirror.lock().objects) else {
+            let workloads = hooks::exclude(installed);
+            let Some(unready) = workloads::find_unready(workloads, &mirror.lock().objects) else {
                 return;
             };
             if self.now() >= self.calm_since() + ROLLOUT {
-                let is_disturbed =
-                    self.stage.history.lock().entries.iter().any(|it| it.fault.is_some());
-                return warnings
-                    .lock()
-                    .extend((!is_disturbed).then(|| format!("after 5 min, {unready}")));
+                return self.stage.warn([format!("after 5 min, {unready}")]);
             }
         }
     }

@@ -1,4 +1,6 @@
 //! Runs a chart's upgrade hooks as Helm 4 does: one at a time, by weight, name and kind.
+//!
+//! Install hooks are created with the other objects, before a run can fork. Only one that fails runs in Helm's order.
 
 use apimachinery::{items, manifest};
 use mini_apiserver::rest_client::accessors::text;
@@ -13,6 +15,8 @@ use crate::operator::setup::workloads;
 use crate::operator::state::conditions::describe_condition;
 use crate::search::Violation;
 
+/// The check that an install hook fails.
+const INSTALL_HOOK: &str = "install-hook";
 const DELETE_POLICY: &str = "helm.sh/hook-delete-policy";
 
 fn annotation<'a>(hook: &'a Value, name: &str) -> Option<&'a str> {
@@ -23,13 +27,27 @@ fn lists(list: &str, item: &str) -> bool {
     list.split(',').any(|it| it.trim() == item)
 }
 
-fn has_policy(hook: &Value, policy: &str) -> bool {
+/// Returns the objects that belong to a release, which its hooks do not.
+pub(super) fn exclude(objects: &[Value]) -> impl Iterator<Item = &Value> {
+    objects.iter().filter(|object| manifest::hooks(object).is_none())
+}
+
+pub(super) fn runs_at(hook: &Value, phase: &str) -> bool {
+    manifest::hooks(hook).is_some_and(|phases| lists(phases, phase))
+}
+
+/// Returns whether Helm waits for a hook to finish.
+pub(super) fn is_task(hook: &Value) -> bool {
+    matches!(text(hook, "/kind"), "Job" | "Pod") && workloads::pod_spec(hook).is_some()
+}
+
+pub(super) fn has_policy(hook: &Value, policy: &str) -> bool {
     lists(annotation(hook, DELETE_POLICY).unwrap_or("before-hook-creation"), policy)
 }
 
 /// Returns the hooks of a phase in their order.
 fn select(objects: &[Value], phase: &str) -> Vec<Value> {
-    let hooks = objects.iter().filter(|it| manifest::hooks(it).is_some_and(|it| lists(it, phase)));
+    let hooks = objects.iter().filter(|object| runs_at(object, phase));
     let mut hooks = Vec::from_iter(hooks.cloned());
     hooks.sort_by_cached_key(|it| {
         let weight = annotation(it, "helm.sh/hook-weight").and_then(|it| it.parse::<i64>().ok());
@@ -57,21 +75,40 @@ pub(super) async fn run(stage: &Stage, phase: &str) -> Result<(), Violation> {
     Ok(())
 }
 
+/// Waits for the install hooks of a phase. One that fails runs again, because it may have needed an earlier one.
+pub(super) async fn await_installed(stage: &Stage, phase: &str) -> Result<(), Violation> {
+    for hook in select(&stage.installed, phase) {
+        let Err(first_error) = wait(stage, &hook).await else { continue };
+        let failed = |why| violation(phase, &hook, why);
+        delete(stage, &hook).await.map_err(failed)?;
+        run_with_retries(stage, &hook).await.map_err(failed)?;
+        stage.warn([format!(
+            "the {phase} hook {} succeeds only after the objects that start with it: {first_error}",
+            describe(&hook)
+        )]);
+    }
+    Ok(())
+}
+
 fn violation(phase: &str, hook: &Value, why: String) -> Violation {
-    Violation::new(UPGRADE, format!("the {phase} hook {} failed", describe(hook)), vec![why])
+    let check = if phase.ends_with("-install") { INSTALL_HOOK } else { UPGRADE };
+    Violation::new(check, format!("the {phase} hook {} failed", describe(hook)), vec![why])
 }
 
 /// A user repeats an upgrade that an outage has interrupted, so each injected fault allows one retry.
 async fn run_with_retries(stage: &Stage, hook: &Value) -> Result<(), String> {
-    // The installer leaves the hooks that Helm would have deleted after their success.
-    if has_policy(hook, "before-hook-creation") || has_policy(hook, "hook-succeeded") {
+    // The test leaves the hooks that Helm would have deleted after their end.
+    let has_failed = matches!(find_outcome(stage, hook), Some(Err(_)));
+    if has_policy(hook, "before-hook-creation")
+        || has_policy(hook, "hook-succeeded")
+        || (has_failed && has_policy(hook, "hook-failed"))
+    {
         delete(stage, hook).await?;
     }
     let mut retries = 0;
     loop {
         let result = execute(stage, hook).await;
-        let faults = stage.history.lock().entries.iter().filter(|it| it.fault.is_some()).count();
-        if result.is_ok() || retries >= faults {
+        if result.is_ok() || retries >= stage.count_faults() {
             return result;
         }
         retries += 1;
@@ -84,14 +121,10 @@ async fn run_with_retries(stage: &Stage, hook: &Value) -> Result<(), String> {
 async fn execute(stage: &Stage, hook: &Value) -> Result<(), String> {
     let (api, no_restart) = stage.installer().await;
     let warnings =
-        installer::install_with(&api, std::slice::from_ref(hook), stage.pods.is_some(), true)
-            .await?;
+        installer::install(&api, std::slice::from_ref(hook), stage.pods.is_some(), true).await?;
     drop(no_restart);
-    stage.warnings.lock().extend(warnings);
-    let kind = text(hook, "/kind").to_lowercase();
-    let Some(pod) = workloads::pod_spec(hook).filter(|_| kind == "job" || kind == "pod") else {
-        return Ok(());
-    };
+    stage.warn(warnings);
+    let Some(pod) = workloads::pod_spec(hook).filter(|_| is_task(hook)) else { return Ok(()) };
     for image in items(&pod["containers"]).map(|it| text(it, "/image")) {
         if !stage.pods.iter().flat_map(|it| it.runtime.selectors()).any(|it| it.matches(image)) {
             let warning = format!(
@@ -101,23 +134,43 @@ async fn execute(stage: &Stage, hook: &Value) -> Result<(), String> {
             stage.warnings.lock().push(warning);
         }
     }
-    if stage.case.nodes == 0 {
+    // The mirror can still have an earlier hook of this name.
+    if stage.case.nodes > 0 {
+        sleep(TICK).await;
+    }
+    wait(stage, hook).await
+}
+
+/// Waits for a hook if it is a Job or a Pod.
+async fn wait(stage: &Stage, hook: &Value) -> Result<(), String> {
+    if stage.case.nodes == 0 || !is_task(hook) {
         return Ok(());
     }
-    let key = format!("{kind}s/{}/{}", installer::namespace(hook), text(hook, "/metadata/name"));
     let end = stage.world.now() + ROLLOUT;
     while stage.world.now() < end {
-        sleep(TICK).await;
-        // A Job with a TTL can be gone already.
-        let mirror = stage.mirror.lock();
-        let last = mirror.changes.iter().rfind(|it| it.key == key).map(|it| it.object().value());
-        if let Some(result) = mirror.objects.get(&key).or(last).and_then(outcome) {
+        if let Some(result) = find_outcome(stage, hook) {
             return result;
         }
+        sleep(TICK).await;
     }
-    let unready = workloads::find_unready(std::slice::from_ref(hook), &stage.mirror.lock().objects);
+    let unready = workloads::find_unready([hook], &stage.mirror.lock().objects);
     let why = unready.map(|it| format!("; {it}")).unwrap_or_default();
     Err(format!("it did not finish within Helm's timeout of 5 min{why}"))
+}
+
+/// Reads the changes, because a Job with a TTL can be gone already.
+fn find_outcome(stage: &Stage, hook: &Value) -> Option<Result<(), String>> {
+    let kind = text(hook, "/kind").to_lowercase();
+    let collection = format!("{kind}s/{}/", installer::namespace(hook));
+    let mirror = stage.mirror.lock();
+    let changes = mirror.changes.iter().filter(|change| change.key.starts_with(&collection));
+    // The installer lets the apiserver generate a name.
+    let names = ["/metadata/name", "/metadata/generateName"];
+    let last = names.into_iter().find_map(|name| {
+        let wanted = hook.pointer(name)?;
+        changes.clone().rfind(|change| change.object().value().pointer(name) == Some(wanted))
+    });
+    outcome(last?.object().value())
 }
 
 /// Returns how a Job or a Pod has ended.
@@ -132,13 +185,6 @@ fn outcome(object: &Value) -> Option<Result<(), String>> {
             _ => None,
         }),
     }
-}
-
-/// Describes a hook that failed in a fresh installation. Install hooks do not run in Helm's order, so this is a warning.
-pub(super) fn warn_of_install_failure(object: &Value) -> Option<String> {
-    let phases = manifest::hooks(object)?;
-    let why = outcome(object)?.err()?;
-    Some(format!("the {phases} hook {} fails in a fresh installation: {why}", describe(object)))
 }
 
 /// Deletes a hook, and waits until it is gone. Helm never deletes a CRD in this way.
@@ -175,17 +221,4 @@ fn hooks_are_ordered_by_weight_name_and_kind() {
     let names = Vec::from_iter(select(&objects, "pre-upgrade").iter().map(describe));
     assert_eq!(names, ["ConfigMap z", "ConfigMap a", "ServiceAccount b", "ConfigMap b"]);
     assert!(select(&objects, "post-upgrade").is_empty());
-}
-
-#[test]
-fn only_a_failed_hook_gets_an_install_warning() {
-    for (key, phase, warns) in [
-        ("helm.sh/hook", "Failed", true),
-        ("helm.sh/hook", "Succeeded", false),
-        ("other", "Failed", false),
-    ] {
-        let metadata = serde_json::json!({ "name": "a", "annotations": { key: "pre-install" } });
-        let pod = serde_json::json!({ "kind": "Pod", "metadata": metadata, "status": { "phase": phase } });
-        assert_eq!(warn_of_install_failure(&pod).is_some(), warns, "{pod}");
-    }
 }

@@ -130,7 +130,7 @@ impl Stage {
         };
         let separator = objects.iter().position(Value::is_null).unwrap_or(objects.len());
         let upgrade = objects.drain(separator..).skip(1).collect();
-        let installed = installer::install_with(
+        let installed = installer::install(
             &api(cluster.apiserver()),
             &objects,
             pods.is_some(),
@@ -206,6 +206,18 @@ impl Stage {
     pub async fn installer(&self) -> (Api, RwLockReadGuard<'_, ()>) {
         let (server, guard) = self.injector.apiserver_for_user().await;
         (Api(HttpService::new(&self.env, server, &ClientSettings::default(), None)), guard)
+    }
+
+    /// Returns the number of faults so far.
+    pub fn count_faults(&self) -> usize {
+        self.history.lock().entries.iter().filter(|entry| entry.fault.is_some()).count()
+    }
+
+    /// Adds warnings about the manifests, unless a fault can have caused them.
+    pub fn warn(&self, warnings: impl IntoIterator<Item = String>) {
+        if self.count_faults() == 0 {
+            self.warnings.lock().extend(warnings);
+        }
     }
 
     /// Runs a workload or a check as a user.

@@ -1,4 +1,7 @@
 //! The workload step that replaces the old version of the operator with the new one, as `helm upgrade` does.
+//!
+//! Where Helm fails unless it gets a flag, the test warns and continues as with that flag. The user's pipeline may have
+//! the flag, or use another tool.
 
 use std::sync::atomic::Ordering;
 
@@ -23,19 +26,11 @@ const KEPT: [&str; 3] = [DEFINITION, "Namespace", "PersistentVolumeClaim"];
 pub(super) async fn execute(stage: &Stage) -> Result<(), Violation> {
     let Stage { case, world, replicas, .. } = stage;
     stage.history.lock().add_upgrade(world.now());
+    check_ownership(stage).await.map_err(cannot_apply)?;
     hooks::run(stage, "pre-upgrade").await?;
-    replace_manifests(stage).await.map_err(|why| {
-        Violation::new(UPGRADE, "the new manifests cannot be applied over the old ones", vec![why])
-    })?;
+    replace_manifests(stage).await.map_err(cannot_apply)?;
     stage.is_upgraded.store(true, Ordering::Relaxed);
-    if stage.pods.is_some() {
-        let end = world.now() + ROLLOUT;
-        while world.now() < end
-            && workloads::find_unready(&stage.upgrade, &stage.mirror.lock().objects).is_some()
-        {
-            sleep(TICK).await;
-        }
-    } else {
+    if stage.pods.is_none() {
         for replica in 0..case.replicas.into() {
             match case.hosting.is_real() {
                 true => _ = replicas.terminate(replica),
@@ -43,8 +38,29 @@ pub(super) async fn execute(stage: &Stage) -> Result<(), Violation> {
             }
         }
     }
+    // Without `--wait`, Helm runs these hooks while the rollout is still in progress.
+    let early = hooks::run(stage, "post-upgrade").await;
+    let end = world.now() + ROLLOUT;
+    while stage.pods.is_some()
+        && world.now() < end
+        && workloads::find_unready(hooks::exclude(&stage.upgrade), &stage.mirror.lock().objects)
+            .is_some()
+    {
+        sleep(TICK).await;
+    }
     sleep(TAKEOVER).await;
-    hooks::run(stage, "post-upgrade").await
+    if let Err(Violation { title, details, .. }) = early {
+        hooks::run(stage, "post-upgrade").await?;
+        stage.warn([format!(
+            "Helm fails without --wait: during the rollout, {title}: {}",
+            details.concat()
+        )]);
+    }
+    Ok(())
+}
+
+fn cannot_apply(why: String) -> Violation {
+    Violation::new(UPGRADE, "the new manifests cannot be applied over the old ones", vec![why])
 }
 
 fn is_install_only(manifests: &Manifests, object: &Value) -> bool {
@@ -52,14 +68,71 @@ fn is_install_only(manifests: &Manifests, object: &Value) -> bool {
         && manifests.install_only.iter().any(|it| object["metadata"]["name"] == *it)
 }
 
+/// Returns whether Helm counts an object as part of the old release.
+fn is_in_old_release(stage: &Stage, object: &Value) -> bool {
+    hooks::exclude(&stage.installed).any(|old| is_same_object(old, object))
+        && !stage.case.old.as_ref().is_some_and(|old| is_install_only(&old.installed, object))
+}
+
+/// Warns about new objects that exist already. Helm checks this before it runs a hook.
+async fn check_ownership(stage: &Stage) -> Result<(), String> {
+    let (api, _no_restart) = stage.installer().await;
+    let chart = &stage.case.installed;
+    for object in hooks::exclude(&stage.upgrade) {
+        // The Secret of a Certificate is not in the chart.
+        let is_added = chart.objects.iter().any(|own| describe(own) == describe(object))
+            && !is_install_only(chart, object)
+            && !is_in_old_release(stage, object);
+        // The test leaves some hooks that Helm would have deleted or never created.
+        let is_gone = stage.installed.iter().any(|old| {
+            is_same_object(old, object)
+                && manifest::hooks(old).is_some()
+                && (hooks::has_policy(old, "hook-succeeded") || !manifest::is_installed(old))
+        });
+        if is_added
+            && !is_gone
+            && installer::fetch(&api, object).await?.is_some_and(|stored| !is_adoptable(&stored))
+        {
+            stage.warn([format!(
+                "Helm fails on {} without --take-ownership: it exists, but the old release does not own it",
+                describe(object)
+            )]);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether an object is marked for a release. The test does not know the release's name.
+fn is_adoptable(stored: &Value) -> bool {
+    let annotations = &stored["metadata"]["annotations"];
+    stored["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "Helm"
+        && annotations["meta.helm.sh/release-name"].is_string()
+        && annotations["meta.helm.sh/release-namespace"].is_string()
+}
+
+/// Warns if a deleted object is a lasting hook of a fresh installation. The comparison leaves out all manifests.
+fn warn_of_new_hook(stage: &Stage, deleted: &Value) -> Option<String> {
+    let chart = stage.case.installed.objects.iter().chain(&stage.case.upgrade_hooks);
+    let mut new_hooks = chart.filter(|object| manifest::hooks(object).is_some());
+    let hook = new_hooks.find(|hook| describe(hook) == describe(deleted))?;
+    let is_lost = !hooks::runs_at(hook, "post-upgrade")
+        && !hooks::has_policy(hook, "hook-succeeded")
+        && !hooks::is_task(hook);
+    is_lost.then(|| {
+        format!(
+            "the upgrade deletes {}, because it has become a hook; annotate it with helm.sh/resource-policy: keep",
+            describe(deleted)
+        )
+    })
+}
+
 /// Applies the new manifests, and deletes the objects that only the old ones have.
 async fn replace_manifests(stage: &Stage) -> Result<(), String> {
     let (api, _no_restart) = stage.installer().await;
     let case = &stage.case;
-    let mut objects =
-        Vec::from_iter(stage.upgrade.iter().filter(|it| manifest::hooks(it).is_none()).cloned());
+    let mut objects = Vec::from_iter(hooks::exclude(&stage.upgrade).cloned());
     objects.retain(|it| !is_install_only(&case.installed, it));
-    let mut warnings = installer::install_with(&api, &objects, stage.pods.is_some(), true).await?;
+    let mut warnings = installer::install(&api, &objects, stage.pods.is_some(), true).await?;
     for object in &case.installed.objects {
         if is_install_only(&case.installed, object) && !case.first_manifests().contains(object) {
             warnings.push(format!(
@@ -68,9 +141,9 @@ async fn replace_manifests(stage: &Stage) -> Result<(), String> {
             ));
         }
     }
-    for object in stage.installed.iter().filter(|it| manifest::hooks(it).is_none()) {
-        if stage.upgrade.iter().any(|new| is_same_object(object, new))
-            || case.old.as_ref().is_some_and(|old| is_install_only(&old.installed, object))
+    for object in hooks::exclude(&stage.installed) {
+        if hooks::exclude(&stage.upgrade).any(|new| is_same_object(object, new))
+            || !is_in_old_release(stage, object)
         {
             continue;
         }
@@ -86,9 +159,12 @@ async fn replace_manifests(stage: &Stage) -> Result<(), String> {
                 "the new manifests lack {}; the test keeps it, but Helm would delete it with its data",
                 describe(object)
             )),
-            false => installer::remove(&api, object).await?,
+            false => {
+                installer::remove(&api, object).await?;
+                warnings.extend(warn_of_new_hook(stage, object));
+            }
         }
     }
-    stage.warnings.lock().extend(warnings);
+    stage.warn(warnings);
     Ok(())
 }

@@ -61,7 +61,12 @@ impl Api {
 
     /// Creates or changes an object as `kubectl apply --server-side --force-conflicts` does.
     pub async fn apply(&self, path: &str, object: &Value) -> Answer {
-        let path = format!("{path}?fieldManager=kubectl&force=true&fieldValidation=Strict");
+        self.apply_with(path, object, true).await
+    }
+
+    /// As [`Api::apply`]. Without `force`, changing a field that another client has set is a conflict.
+    pub async fn apply_with(&self, path: &str, object: &Value, force: bool) -> Answer {
+        let path = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
         let pruned = without_nulls(object);
         match self.send(Method::PATCH, &path, "apply-patch+yaml", object).await {
             // Plain `kubectl apply` accepts a custom resource with empty YAML keys.

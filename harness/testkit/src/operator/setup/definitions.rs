@@ -46,13 +46,15 @@ pub(crate) fn is_shared(object: &Value) -> bool {
 pub(crate) fn outline(definition: &Value) -> Value {
     let spec =
         json!({ "group": definition["spec"]["group"], "names": definition["spec"]["names"] });
-    json!({ "apiVersion": definition["apiVersion"], "kind": definition["kind"], "spec": spec })
+    let metadata = json!({ "name": definition["metadata"]["name"] });
+    json!({ "apiVersion": definition["apiVersion"], "kind": definition["kind"], "metadata": metadata, "spec": spec })
 }
 
 impl Definitions {
     /// Returns those with which a run begins. The first call executes their run.
     pub fn get(&self, case: &Operator, cluster: &ClusterConfig) -> Arc<Stored> {
         let objects = case.first_manifests();
+        let is_upgraded = case.old.is_some();
         let prepare = || {
             let shared = Vec::from_iter(objects.iter().filter(|it| is_shared(it)).cloned());
             // A real apiserver stores them elsewhere.
@@ -65,20 +67,20 @@ impl Definitions {
             config.date = cluster.date;
             Arc::new(
                 config
-                    .run(SEED, move |cluster| install(cluster, shared))
+                    .run(SEED, move |cluster| install(cluster, shared, is_upgraded))
                     .result
                     .unwrap_or_default(),
             )
         };
-        self.0[usize::from(case.old.is_some())].get_or_init(prepare).clone()
+        self.0[usize::from(is_upgraded)].get_or_init(prepare).clone()
     }
 }
 
 /// Returns nothing after an error or a warning, which the run that installs them itself then reports.
-async fn install(cluster: Cluster, definitions: Vec<Value>) -> Option<Stored> {
+async fn install(cluster: Cluster, definitions: Vec<Value>, applies: bool) -> Option<Stored> {
     let env = start_idle(cluster.world(), CONTROL_PLANE, "installer").await;
     let api = Api(HttpService::new(&env, cluster.apiserver(), &ClientSettings::default(), None));
-    installer::install(&api, &definitions, true).await.ok().filter(Vec::is_empty)?;
+    installer::install(&api, &definitions, true, applies).await.ok().filter(Vec::is_empty)?;
     let (etcd, mut stored) = (cluster.etcd_client(&env, "installer"), Stored::new());
     let all = RangeRequest {
         key: PREFIX.into(),

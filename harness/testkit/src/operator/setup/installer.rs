@@ -142,16 +142,8 @@ pub(crate) fn is_established(definition: &Value) -> bool {
 
 /// Creates the operator's objects, and the namespaces that they need. Returns warnings about objects and fields that
 /// are left out. If it `is_deployed`, its workloads are created too, and an unknown field is an error.
+/// With `applies`, it uses server-side apply as Helm 4 does, so that a later version can remove fields.
 pub(crate) async fn install(
-    api: &Api,
-    objects: &[Value],
-    is_deployed: bool,
-) -> Result<Vec<String>, String> {
-    install_with(api, objects, is_deployed, false).await
-}
-
-/// As [`install`]. With `applies`, it uses server-side apply, so that a later version can remove fields.
-pub(crate) async fn install_with(
     api: &Api,
     objects: &[Value],
     is_deployed: bool,
@@ -193,7 +185,18 @@ pub(crate) async fn install_with(
         let path = format!("{collection}/{}", text(object, "/metadata/name"));
         definitions.extend((object["kind"] == DEFINITION).then(|| path.clone()));
         if applies && object["metadata"]["name"].is_string() {
-            api.apply(&path, object).await.map_err(failed)?;
+            match api.apply_with(&path, object, false).await {
+                Err(Refusal { status: Some(409), message }) => {
+                    let conflicts = Vec::from_iter(message.lines()).join(" ");
+                    warnings.push(format!(
+                        "Helm 4 fails on {} without --force-conflicts: {conflicts}",
+                        describe(object)
+                    ));
+                    api.apply(&path, object).await
+                }
+                applied => applied,
+            }
+            .map_err(failed)?;
             continue;
         }
         // A create costs much less than an apply, and each run repeats it.

@@ -36,8 +36,11 @@ pub(crate) fn surges(deployment: &Value) -> bool {
 }
 
 /// Describes a workload of `installed` for which a user would still wait, with the last warning about its pods.
-pub(crate) fn find_unready(installed: &[Value], objects: &Objects) -> Option<String> {
-    installed.iter().filter(|it| pod_spec(it).is_some()).find_map(|workload| {
+pub(crate) fn find_unready<'a>(
+    installed: impl IntoIterator<Item = &'a Value>,
+    objects: &Objects,
+) -> Option<String> {
+    installed.into_iter().filter(|it| pod_spec(it).is_some()).find_map(|workload| {
         let [kind, namespace, name] =
             ["/kind", "/metadata/namespace", "/metadata/name"].map(|it| text(workload, it));
         let object = objects.get(&format!("{}s/{namespace}/{name}", kind.to_lowercase()))?;
