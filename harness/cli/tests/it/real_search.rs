@@ -140,15 +140,35 @@ fn server_that_exits_with_status_0_is_in_the_timeline_and_the_verdict() {
     {
         file(&folder, SILENT, steps);
         let page = folder.output("run test.toml --artifacts out", 0);
-        for part in ["but a server is down", "sleep on db-2 is down", "echo on setup is down"] {
+        for part in ["but a server is down", "sleep on db-2 is down"] {
             assert!(page.contains(part) && !page.contains("db-1 is down"), "{page}");
         }
+        assert!(!page.contains("setup is down"), "{page}");
         let timeline = folder.read("out/timeline.log");
         let exit = "db-2 ends with exit status 0 and stays stopped: cannot boot";
         assert!(timeline.contains(exit) && timeline.contains("setup ends"), "{timeline}");
     }
     folder.output("report test.toml -o page.html", 0);
     assert!(folder.read("page.html").contains("db-2 is down"));
+}
+
+#[test]
+fn setup_script_is_down_only_if_it_ends_late_or_keeps_failing() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("setup-script");
+    let again = KILL.replace("db-2", "setup");
+    for (script, steps, is_down) in [
+        ("echo done", &[][..], false),
+        ("echo done", &[again.as_str()], false),
+        ("[ -e f ] || { : > f; exit 3; }", &[], false),
+        ("[ -e f ] && exit 3; : > f", &[again.as_str()], true),
+        ("sleep 17", &[], true),
+    ] {
+        let (_, outcome) = run(&[&file(&folder, &SILENT.replace("echo done", script), steps)]);
+        assert_eq!(!outcome["real_programs"]["down"].is_null(), is_down, "{script} {steps:?}");
+    }
 }
 
 #[test]

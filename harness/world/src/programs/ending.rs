@@ -202,7 +202,7 @@ impl Programs {
         self.check_started(&label, ended).await;
         let mut known = self.0.state.lock().failures.remove(&label).unwrap_or_default();
         known.count += 1;
-        let is_early = scenario.acts.first().is_some_and(|act| world.wall() < act.starts);
+        let is_early = self.is_before_first_act();
         if is_early && known.count == FAILED_STARTS_MAX {
             let lines = ended.excerpt().into_iter().map(|(_, line)| line);
             self.fail(fails_at_every_start(&label, ended.exit, lines)).await

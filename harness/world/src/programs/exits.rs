@@ -1,6 +1,6 @@
 //! Follows the starts and exits of supervised programs, to name those that are down at the end of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use harness_scenario::outcome::DownServer;
@@ -10,9 +10,13 @@ use harness_vtime::Exit;
 use super::ending::LOOP_PAUSE;
 use super::{Ended, Programs, Role, Spec};
 
-/// Each server's last exit, by its label.
 #[derive(Default)]
-pub(super) struct Exits(BTreeMap<String, LastExit>);
+pub(super) struct Exits {
+    /// Each server's last exit, by its label.
+    last: BTreeMap<String, LastExit>,
+    /// The programs that succeeded before the first act. They are setup scripts, also when a fault repeats them.
+    scripts: BTreeSet<String>,
+}
 
 struct LastExit {
     at: Duration,
@@ -39,14 +43,14 @@ impl LastExit {
 
 impl Exits {
     pub fn note_start(&mut self, label: &str) {
-        if let Some(exit) = self.0.get_mut(label) {
+        if let Some(exit) = self.last.get_mut(label) {
             exit.has_restarted = true;
             exit.report.silent = false;
         }
     }
 
     pub fn into_down(self, now: Duration) -> Vec<DownServer> {
-        self.0.into_values().filter(|it| it.is_down(now)).map(|it| it.report).collect()
+        self.last.into_values().filter(|it| it.is_down(now)).map(|it| it.report).collect()
     }
 }
 
@@ -57,6 +61,10 @@ impl Programs {
             && ended.exit == Exit::Status(0)
             && !ended.is_asked
             && !self.was_commanded(machine, ended)
+    }
+
+    pub(super) fn is_before_first_act(&self) -> bool {
+        self.0.request.scenario.acts.first().is_some_and(|act| self.0.world.wall() < act.starts)
     }
 
     /// Records an exit that the supervisor did not ask for.
@@ -74,7 +82,15 @@ impl Programs {
             silent: stays_stopped && !self.has_damaged_disk(machine),
         };
         let at = self.0.world.now();
-        let exits = &mut self.0.state.lock().exits.0;
+        let is_setup = stays_stopped && self.is_before_first_act();
+        let Exits { last: exits, scripts } = &mut self.0.state.lock().exits;
+        if is_setup {
+            scripts.insert(server.clone());
+        }
+        if ended.exit == Exit::Status(0) && scripts.contains(&server) {
+            exits.remove(&server);
+            return;
+        }
         let is_loop = exits.get(&server).is_some_and(|it| it.is_recent(at));
         exits.insert(server, LastExit { at, stays_stopped, is_loop, has_restarted: false, report });
     }
