@@ -26,8 +26,9 @@ pub enum Stream {
     Error,
 }
 
-/// Receives a program's bytes as soon as they are read.
-pub type Forward = fn(Stream, &[u8]);
+/// Receives a program's bytes as soon as they are read, and returns whether it takes more. If not, the program's next
+/// write to that stream fails as on any closed pipe.
+pub type Forward = fn(Stream, &[u8]) -> bool;
 
 /// The receiver of a program's output, and the separate pipe for its standard error.
 pub(crate) struct Forwarding {
@@ -43,11 +44,15 @@ impl Forwarding {
     }
 
     /// Returns whether either pipe had anything.
-    fn pass_on(&self, output: &OwnedFd, buffer: &mut [u8]) -> bool {
+    fn pass_on(&mut self, output: &mut OwnedFd, buffer: &mut [u8]) -> bool {
         let mut has_read = false;
-        for (stream, pipe) in [(Stream::Output, output), (Stream::Error, &self.errors)] {
-            if let Ok(length @ 1..) = rustix::io::read(pipe, &mut *buffer) {
-                (self.receiver)(stream, &buffer[..length]);
+        for (stream, reader) in [(Stream::Output, output), (Stream::Error, &mut self.errors)] {
+            if let Ok(length @ 1..) = rustix::io::read(&*reader, &mut *buffer) {
+                if !(self.receiver)(stream, &buffer[..length])
+                    && let Ok((ended, _)) = pipe()
+                {
+                    *reader = ended;
+                }
                 has_read = true;
             }
         }
@@ -98,8 +103,8 @@ impl Output {
 
     /// Reads from the pipe. Returns whether there was anything.
     pub fn read(&mut self, buffer: &mut [u8]) -> bool {
-        if let Some(forwarding) = &self.forwarding {
-            return forwarding.pass_on(&self.pipe, buffer);
+        if let Some(forwarding) = &mut self.forwarding {
+            return forwarding.pass_on(&mut self.pipe, buffer);
         }
         let length = rustix::io::read(&self.pipe, &mut *buffer).unwrap_or(0);
         if let Some(transcript) = &mut self.transcript {

@@ -83,6 +83,19 @@ fn folder_of_the_world_imports_only_from_those_listed_below_it() {
 }
 
 #[test]
+fn layer_of_the_simulator_imports_only_from_those_listed_below_it() {
+    assert_layered("harness/sim/src/lib.rs", "crate::");
+}
+
+#[test]
+fn driver_and_injector_of_the_search_do_not_import_each_other() {
+    assert_layered("harness/cluster/src/search/mod.rs", "crate::search::");
+    for file in files(&root().join("harness/cluster/src/search/driver"), ".rs") {
+        assert!(!read(&file).contains("search::injector"), "{}", file.display());
+    }
+}
+
+#[test]
 fn operator_directories_import_only_from_those_listed_below_them() {
     assert_layered("harness/testkit/src/operator/mod.rs", "crate::operator::");
 }
@@ -118,6 +131,9 @@ fn assert_layered(module: &str, prefix: &str) {
     for (place, folder) in listed.iter().enumerate() {
         for file in files(&source.join(folder), ".rs") {
             let text = read(&file);
+            // A comment may link to a higher layer.
+            let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+            let text = Vec::from_iter(code).join("\n");
             assert!(!text.contains("super::super::"), "{}: use `crate::`", file.display());
             let is_top = file == source.join(folder).join("mod.rs");
             let above = text.split("\nuse super::").skip(1).filter(|_| is_top);

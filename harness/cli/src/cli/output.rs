@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::sync::{LazyLock, Once};
+use std::sync::Once;
 use std::time::Duration;
 
 use harness_env::Lock;
@@ -22,7 +22,9 @@ use super::request;
 pub const LINE_INTERVAL: f64 = 60.0;
 
 /// The errors to report when the command ends.
-static DEFERRED: LazyLock<Lock<Vec<CliError>>> = LazyLock::new(Lock::default);
+static DEFERRED: Lock<Vec<CliError>> = Lock::new(Vec::new());
+/// Completed by the first failed write to standard output.
+static STDOUT_FAILURE: Once = Once::new();
 
 /// Returns the value of a write. If the write failed, the command continues and fails at its end.
 pub fn defer<T>(written: Result<T, CliError>) -> Option<T> {
@@ -43,14 +45,19 @@ pub fn report_deferred() -> u8 {
 
 /// Completes a write to standard output, and defers the first error.
 pub fn finish_write(written: std::io::Result<()>) {
-    static FAILED: Once = Once::new();
     // Without the flush, an unfinished line would appear after later messages.
-    if let Err(error) = written.and_then(|()| std::io::stdout().flush())
-        && error.kind() != ErrorKind::BrokenPipe
-    {
-        let error = CliError::Usage(format!("cannot write to standard output: {error}"));
-        FAILED.call_once(|| DEFERRED.lock().push(error));
-    }
+    let Err(error) = written.and_then(|()| std::io::stdout().flush()) else { return };
+    STDOUT_FAILURE.call_once(|| {
+        if error.kind() != ErrorKind::BrokenPipe {
+            let message = format!("cannot write to standard output: {error}");
+            DEFERRED.lock().push(CliError::Usage(message));
+        }
+    });
+}
+
+/// Returns whether all writes to standard output have succeeded.
+pub fn is_stdout_open() -> bool {
+    !STDOUT_FAILURE.is_completed()
 }
 
 /// Moves a redirected stream past what an option such as `--events /dev/stdout` has appended to its file.

@@ -41,6 +41,22 @@ pub fn count_or_range(text: &str) -> Result<Range<u64>, String> {
     }
 }
 
+/// The most runs of a command that keeps their results in memory.
+const RUNS_MAX: u64 = 1_000_000;
+
+/// As [`count_or_range`], for at most [`RUNS_MAX`] seeds.
+pub(crate) fn limited_seeds(text: &str) -> Result<Range<u64>, String> {
+    let seeds = count_or_range(text)?;
+    check_run_count(seeds.end - seeds.start).map(|()| seeds)
+}
+
+pub(crate) fn check_run_count(count: u64) -> Result<(), String> {
+    if count > RUNS_MAX {
+        return Err(format!("this exceeds the limit of {RUNS_MAX} runs"));
+    }
+    Ok(())
+}
+
 /// Parses a number of parallel runs.
 pub fn jobs(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|jobs| (1..=1024).contains(jobs));
@@ -65,6 +81,11 @@ impl Shard {
     pub fn of<T>(shard: Option<Shard>, items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
         let Shard { index, count } = shard.unwrap_or(Shard { index: 0, count: 1 });
         items.skip(index).step_by(count)
+    }
+
+    /// Returns the size of the largest part of `total` items.
+    pub(crate) fn size(shard: Option<Shard>, total: u64) -> u64 {
+        total.div_ceil(shard.map_or(1, |shard| shard.count as u64))
     }
 }
 

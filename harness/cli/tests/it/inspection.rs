@@ -225,6 +225,22 @@ fn unfinished_line_of_a_command_precedes_its_error() {
 }
 
 #[test]
+fn endless_command_ends_with_its_reader_and_the_files_are_still_saved() {
+    if !can_run() {
+        return;
+    }
+    let folder = Folder::new("inspect-pipe");
+    file(&folder, &server("sleep 1000"), &[]);
+    for command in ["db=yes", "db=while :; do echo y; done", "db=cat /dev/zero | cat"] {
+        let (_, closed) = std::io::pipe().expect("a pipe");
+        let mut run = folder.command("run test.toml --until +1s --artifacts out --exec");
+        let output = run.arg(command).stdout(closed).output().expect("a run");
+        assert!(output.status.success(), "{command}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("artifacts written"));
+    }
+}
+
+#[test]
 fn every_thread_of_a_paused_machine_is_stopped_and_free_for_a_debugger() {
     if !can_run_python() {
         return;

@@ -43,17 +43,19 @@ fn assert_refused(folder: &Folder, line: &str, file: &str) {
 }
 
 #[test]
-fn no_output_option_replaces_a_scenario_or_a_manifest() {
+fn no_output_option_replaces_source_code_or_configuration() {
     let folder = Folder::new("guard");
     folder.write("small.json", r#"{"apiVersion": "v1", "kind": "Pod"}"#);
+    folder.write("package.json", r#"{"name": "app"}"#);
+    folder.write("main.go", "package main");
     for option in OPTIONS {
-        for file in ["small.toml", "small.json"] {
+        for file in ["small.toml", "small.json", "package.json", "main.go"] {
             assert_refused(&folder, &format!("{option}={file}"), file);
         }
     }
     assert_refused(&folder, "run --json small.toml", "small.toml");
     assert_refused(&folder, "fuzz small.toml --cache .", "small.json");
-    assert_eq!(fs::read_dir(&folder.0).expect("a directory").count(), 2, "work has begun");
+    assert_eq!(fs::read_dir(&folder.0).expect("a directory").count(), 4, "work has begun");
 }
 
 #[test]
@@ -89,9 +91,12 @@ fn earlier_results_are_replaced() {
     let folder = Folder::new("guard-results");
     for seed in 1..=2 {
         let run = format!("small.toml --until +20s --seed {seed}");
-        folder.output(&format!("run {run} --json out.yaml --events events"), 0);
+        folder.output(&format!("run {run} --json out.yaml --events events.x"), 0);
         assert_eq!(parse(&folder.read("out.yaml"))["seed"], seed);
-        folder.output(&format!("report {run} -o page --markdown text --picture image"), 0);
+        folder.output(&format!("report {run} -o page.x --markdown text.x --picture image.x"), 0);
+        for kind in ["trace", "ctk", "ctk-experiment"] {
+            folder.output(&format!("export {kind} {run} -o {kind}.json"), 0);
+        }
         folder.output(&format!("export trace {run} -o trace.pftrace"), 0);
         folder.output(&format!("sweep small.toml --until +20s --seeds {seed} -o rows"), 0);
         folder.output("merge rows rows -o rows", 0);
@@ -103,7 +108,7 @@ fn earlier_results_are_replaced() {
 fn edited_pair_stays_and_the_result_names_a_new_file() {
     let folder = Folder::new("edited-pair");
     folder.write("small.toml", &SMALL.replace("12:05:00", "12:01:30"));
-    let search = "interactions small.toml --set members=3 --only kill,pause --targets 1 --budget 1 --gap 1s --window 10s --json=result";
+    let search = "interactions small.toml --set members=3 --only kill,pause --targets 1 --budget 1 --gap 1s --window 10s --json=result --html page.html --junit junit.xml";
     let saved = || parse(&folder.read("result"))["cells"][0]["file"].as_str().map(String::from);
     folder.output(search, 0);
     let file = saved().expect("a pair");
@@ -137,10 +142,63 @@ fn two_outputs_cannot_share_a_file() {
     for line in [
         "run small.toml --json x --events x",
         "run small.toml --history ./x --events link",
+        "run small.toml --artifacts out --events out/timeline.log",
+        "run small.toml --artifacts link --json x/../x/history.json",
+        "replay small.toml --seed 1 --artifacts ./x --json=link/logs/a",
+        "test --accept --json=anatomy.accepted.toml -- true",
         "report small.toml -o x --markdown x",
         "sweep small.toml --seeds 1 -o x --json=x",
     ] {
         assert!(folder.output(line, 2).contains("overwrite the output of --"), "{line}");
     }
     folder.output("run small.toml --json /dev/null --events /dev/null", 0);
+    folder.output("run small.toml --until +5s --artifacts out --events out/events.jsonl", 0);
+}
+
+#[test]
+fn unwritable_output_hides_neither_the_result_nor_the_other_outputs() {
+    let folder = Folder::new("full-disk");
+    for (line, printed) in [
+        ("run small.toml --until +5s --events /dev/full --json kept", "digest"),
+        ("report small.toml --until +5s -o /dev/full --markdown kept", "wrote kept"),
+        ("report small.toml --until +5s -o page --picture /dev/full --json=kept", "wrote page"),
+        ("sweep small.toml --until +5s --seeds 1 -o kept --json=/dev/full", "1 run"),
+    ] {
+        let text = folder.output(line, 2);
+        assert!(text.contains("/dev/full: No space left") && text.contains(printed), "{text}");
+        assert!(folder.read("kept").contains("small"), "{line}");
+        fs::remove_file(folder.path("kept")).expect("a file");
+    }
+}
+
+#[test]
+fn results_of_every_release_are_replaced() {
+    let folder = Folder::new("guard-releases");
+    let releases = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored"));
+    let mut count = 0;
+    for release in releases.expect("a directory").flatten() {
+        for name in ["bank.json", "cover.rows", "explanation.json", "finds.json", "sweep.rows"] {
+            if fs::copy(release.path().join(name), folder.path("old.x")).is_ok() {
+                folder.output("check small.toml --json=old.x", 0);
+                count += 1;
+            }
+        }
+    }
+    assert!(count > 10, "{count}");
+}
+
+#[test]
+fn commands_that_keep_their_runs_in_memory_limit_their_seeds() {
+    let folder = Folder::new("seed-limit");
+    for line in [
+        "sweep small.toml -o rows --seeds 1000001",
+        "sweep small.toml -o rows --seeds 5..18446744073709551615",
+        "sweep small.toml -o rows --seeds 2000001 --shard 0/2",
+        "verify small.toml --seeds 1000001",
+        "compare --seeds 1000001",
+        "fuzz small.toml --odds --seeds 1000001",
+    ] {
+        let message = folder.output(line, 2);
+        assert!(message.contains("exceeds the limit of 1000000 runs"), "{line}: {message}");
+    }
 }

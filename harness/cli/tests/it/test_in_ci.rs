@@ -163,7 +163,7 @@ fn earlier_pass_survives_neither_a_full_disk_nor_lost_workers() {
             cd "$OUT" && mkdir small && mount -t tmpfs -o size=512k,nr_inodes=16 none small || exit 9
             echo '{{"format": 1, "verdict": "passed", "notes": ["STALE"]}}' >small/r.json
             echo '<?xml?><testsuites><testsuite name="anatomy test"/>STALE</testsuites>' >small/r.xml
-            echo '<!doctype html><html>STALE</html>' >small/r.html
+            echo '<!doctype html><html><title>STALE: anatomy findings</title></html>' >small/r.html
             {{ {trouble}; }} 2>/dev/null
             anatomy test --timeout 10s --json small/r.json --junit small/r.xml --html small/r.html {options} </dev/null
             echo "status $?, stale: $(grep -l STALE small/r.*)."

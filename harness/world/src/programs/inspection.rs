@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use harness_containers::{Container, Runtime};
 use harness_scenario::suggest;
-use harness_vtime::{Child, Event, Exit, Forward, Host, export_files};
+use harness_vtime::{Child, Event, Exit, Forward, Host, Stream, export_files};
 use mini_apiserver::kubelet::engine::Output;
 use mini_apiserver::rest_client::accessors;
 use tokio::sync::oneshot;
@@ -90,6 +90,8 @@ impl Programs {
         match timeout(COMMAND_TIME, run).await.map_err(|_| late)?? {
             // As for a step, a command may stop the program in whose container it runs.
             None | Some(Exit::Status(0)) => Ok(()),
+            // `SIGPIPE` is no failure if our own reader has left, as `head` does.
+            Some(Exit::Signal(13) | Exit::Status(141)) if !print(Stream::Output, &[]) => Ok(()),
             Some(exit) => Err(format!("the command ended with {exit}")),
         }
     }

@@ -5,11 +5,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Files, Output};
+use super::{Files, Output, Reserved};
 use crate::cli::commands::Command;
 use crate::cli::commands::export::args::ExportCommand::{Ctk, CtkExperiment, Trace};
 use crate::cli::commands::test::args::TestArgs;
 use crate::cli::commands::test::settings::{Settings, Step};
+use crate::cli::inspection::ARTIFACT_ENTRIES;
 use harness_scenario::internal::given_programs::PREFIX;
 
 impl<'a> Files<'a> {
@@ -83,7 +84,7 @@ impl<'a> Files<'a> {
     }
 
     /// Returns the files of `anatomy test`.
-    pub fn of_test(args: &'a TestArgs, settings: &Settings) -> Self {
+    pub fn of_test(args: &'a TestArgs, settings: &Settings, accepted_file: &Path) -> Self {
         let images = settings.image.iter().chain(&settings.old_image);
         let stubs = settings.stand_in.iter();
         Files::default()
@@ -98,6 +99,7 @@ impl<'a> Files<'a> {
             .writes("--json", &args.json)
             .writes("--junit", &args.junit)
             .writes("--html", &args.html)
+            .reserves("--accept", args.accept.then(|| accepted_file.to_owned()))
     }
 
     fn simulating(scenario: &'a str, settings: &[String]) -> Self {
@@ -128,8 +130,14 @@ impl<'a> Files<'a> {
         self.reads([path])
     }
 
-    fn with_artifacts(self, artifacts: Option<&'a Path>) -> Self {
-        Files { artifacts, ..self }
+    fn reserves(mut self, option: &'static str, paths: impl IntoIterator<Item = PathBuf>) -> Self {
+        self.reserved.extend(paths.into_iter().map(|path| Reserved { option, path }));
+        self
+    }
+
+    fn with_artifacts(self, directory: Option<&Path>) -> Self {
+        let entries = ARTIFACT_ENTRIES.iter().filter_map(|name| Some(directory?.join(name)));
+        self.reserves("--artifacts", entries)
     }
 }
 

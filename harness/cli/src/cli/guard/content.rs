@@ -1,7 +1,8 @@
-//! Recognises scenarios, manifests, configuration files and programs.
+//! Tells the user's source code and configuration from files that an output may replace.
 //!
-//! A file that is being edited may not parse, so its name or its first line is enough. A JSON or
-//! HTML result stays replaceable under a name such as `out.yaml`.
+//! Our own results are recognised by their content, under any name. No list of programming languages is complete, so
+//! any other file is protected unless both its name and its content look like data. A file that is being edited may
+//! not parse, so its beginning is enough.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -12,80 +13,139 @@ use serde_json::Value;
 
 /// The number of bytes that are examined. An event file can have gigabytes.
 const HEAD_MAX: u64 = 16 << 20;
-const CONFIGURATION_ENDINGS: [&str; 10] = [
-    ".yaml",
-    ".yml",
-    ".ini",
-    ".conf",
-    ".cfg",
-    ".env",
-    "config",
-    "config.json",
-    "settings.json",
-    "values.json",
+/// The number of characters in which a result has to identify itself.
+const OPENING_MAX: usize = 64 << 10;
+/// How the results of all releases begin, and a later part of each, in the form of [`outline`].
+const RESULTS: [[&str; 2]; 16] = [
+    [r#"{"format":0"#, ""],
+    [r#"{"scenario":""#, r#"","seed":0,"settings":{"#],
+    [r#"{"scenario":""#, r#"","text":""#],
+    [r#"{"seed":0,"severity":"#, ""],
+    [r#"{"seed":0,"drawn":0,"#, ""],
+    [r#"{"levels":{"#, r#""digest":"#],
+    [r#"{"ac"#, r#""sim_seconds":"#],
+    [r#"{"time":""#, r#""at":"#],
+    [r#"{"index":0,"time":0,"process":"#, ""],
+    [r#"{"displayTimeUnit":"#, ""],
+    ["{", "Arunsimulatedbyanatomy."],
+    ["<!doctypehtml>", "(simulated)</title>"],
+    ["<!doctypehtml>", "anatomyfindings</title>"],
+    ["<svg", r#"class="cluster""#],
+    ["<?xml", "<testsuite"],
+    ["#", "Asimulatedrun;"],
 ];
-/// Each JSON object that a command writes has one of these keys.
-const RESULT_KEYS: [&str; 7] =
-    ["format", "digest", "time", "process", "traceEvents", "experiment", "method"];
+const DATA_EXTENSIONS: &str =
+    "csv htm html json jsonl log md ndjson out pftrace rows svg tmp txt xml";
+/// Parts of names that have a data extension or none, but are configuration.
+const CONFIGURATION_NAMES: [&str; 5] =
+    ["config", "constraints", "justfile", "makefile", "requirements"];
+/// How source files begin: with markup, a comment, an import or a definition.
+const SOURCE_OPENINGS: [&str; 17] = [
+    "<",
+    "#",
+    "//",
+    "/*",
+    "-- ",
+    "\"\"\"",
+    "FROM ",
+    "const ",
+    "def ",
+    "export ",
+    "fn ",
+    "from ",
+    "function ",
+    "import ",
+    "package ",
+    "set -",
+    "use ",
+];
 
 const TOML: &str = "a scenario or configuration file";
 const MANIFEST: &str = "a manifest or configuration file";
 const PROGRAM: &str = "a program";
+const SOURCE: &str = "a source or configuration file";
 
 /// Describes the file at `path` if it must not be replaced.
 pub fn recognise(path: &Path) -> io::Result<Option<&'static str>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD_MAX).read_to_end(&mut head)?;
-    Ok(classify(&path.canonicalize()?.to_string_lossy().to_lowercase(), &head))
+    Ok(classify(&path.canonicalize()?, &head))
 }
 
-fn classify(name: &str, head: &[u8]) -> Option<&'static str> {
-    if head.starts_with(b"#!") || head.starts_with(b"\x7fELF") {
+fn classify(path: &Path, head: &[u8]) -> Option<&'static str> {
+    let text = decode(head.to_vec()).unwrap_or_else(|_| String::from_utf8_lossy(head).into());
+    if text.starts_with("#!") || head.starts_with(b"\x7fELF") {
         return Some(PROGRAM);
     }
-    let text = decode(head.to_vec()).unwrap_or_else(|_| String::from_utf8_lossy(head).into());
-    if text.trim().is_empty()
-        || ["<!doctype", "<?xml", "<svg"].iter().any(|it| text.starts_with(it))
+    let outline = outline(&text);
+    let mut values = serde_json::Deserializer::from_str(&text).into_iter::<Value>();
+    let json = values.next().and_then(Result::ok).unwrap_or_default();
+    let object = json.get(0).unwrap_or(&json);
+    if ["apiVersion", "items", "$schema"].iter().any(|key| object.get(key).is_some()) {
+        return Some(MANIFEST);
+    }
+    let start = outline.strip_prefix('[').unwrap_or(&outline);
+    if ["", "[]", "{}"].contains(&outline.as_str())
+        || object["format"].is_u64()
+        || RESULTS.iter().any(|[first, part]| start.starts_with(first) && start.contains(part))
     {
         return None;
     }
-    let json = serde_json::Deserializer::from_str(&text).into_iter::<Value>().next();
-    let by_content = match json {
-        Some(Ok(json)) if json.is_object() || json.is_array() => {
-            let object = json.get(0).unwrap_or(&json);
-            let has = |key: &&str| object.get(key).is_some();
-            let is_manifest = ["apiVersion", "items", "$schema"].iter().any(has);
-            if !is_manifest && RESULT_KEYS.iter().any(has) {
-                return None;
-            }
-            is_manifest.then_some(MANIFEST)
-        }
-        _ => by_syntax(&text),
-    };
-    by_content.or_else(|| by_name(name))
+    // JSON Lines are a log.
+    let is_json = start.starts_with(['{', '"']) && (json.is_null() || values.next().is_none());
+    by_syntax(&text).or_else(|| by_name(path)).or(is_json.then_some(SOURCE))
 }
 
-fn by_name(name: &str) -> Option<&'static str> {
-    match name.ends_with(".toml") {
-        true => Some(TOML),
-        false => CONFIGURATION_ENDINGS.iter().any(|it| name.ends_with(it)).then_some(MANIFEST),
+/// Returns the beginning of a text without white space, and with `0` for each number.
+fn outline(text: &str) -> String {
+    let mut outline = String::new();
+    for character in text.chars().take(OPENING_MAX).filter(|character| !character.is_whitespace()) {
+        if !character.is_ascii_digit() {
+            outline.push(character);
+        } else if !outline.ends_with('0') {
+            outline.push('0');
+        }
     }
+    outline
+}
+
+fn by_name(path: &Path) -> Option<&'static str> {
+    let name = path.file_name()?.to_string_lossy();
+    let extension = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    let is_data = match extension.as_str() {
+        "toml" => return Some(TOML),
+        "yaml" | "yml" => return Some(MANIFEST),
+        // For example `.gitignore`, `Dockerfile` and `CMakeLists.txt`.
+        "" | "txt" => {
+            !name.starts_with(|first: char| first == '.' || first.is_uppercase())
+                && !CONFIGURATION_NAMES.iter().any(|part| name.contains(part))
+        }
+        other => DATA_EXTENSIONS.split(' ').any(|known| known == other),
+    };
+    (!is_data).then_some(SOURCE)
 }
 
 fn by_syntax(text: &str) -> Option<&'static str> {
-    let mut lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
-    let first = lines.next()?;
-    let key_before = |sign| first.split_once(sign).is_some_and(|(key, _)| is_key(key));
-    let table = first.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    if key_before('=') || table.is_some_and(|it| is_key(it.trim_matches(['[', ']']))) {
+    let lines =
+        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = Vec::from_iter(lines.take(4));
+    let first = lines.first().copied().unwrap_or_default();
+    let table = first.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    if first.split_once('=').is_some_and(|(key, _)| is_key(key))
+        || table.is_some_and(|name| is_key(name.trim_matches(['[', ']'])))
+    {
         return Some(TOML);
     }
-    // A report can quote a manifest, but does not begin like one.
-    let is_yaml = key_before(':') || first.starts_with("---");
-    let opening = String::from_iter(text.chars().take(100));
-    let is_manifest = is_yaml && text.contains("apiVersion:")
-        || first.starts_with(['{', '-']) && opening.contains("apiVersion");
-    is_manifest.then_some(MANIFEST)
+    let is_yaml = lines.len() > 1 && lines.iter().all(|line| is_yaml_line(line));
+    if is_yaml || (is_yaml_line(first) || first.starts_with('{')) && text.contains("apiVersion") {
+        return Some(MANIFEST);
+    }
+    SOURCE_OPENINGS.iter().any(|opening| text.trim_start().starts_with(opening)).then_some(SOURCE)
+}
+
+fn is_yaml_line(line: &str) -> bool {
+    let key = line.split_once(": ").map(|(key, _)| key).or(line.strip_suffix(':'));
+    line.starts_with('-') || key.is_some_and(is_key)
 }
 
 fn is_key(text: &str) -> bool {
@@ -104,17 +164,35 @@ fn users_files_are_told_from_results() {
         ("pod.json", r#"{"kind": "Pod", "apiVersion": "v1"}"#, Some(MANIFEST)),
         ("pods.json", r#"[{"apiVersion": "v1"}]"#, Some(MANIFEST)),
         ("broken.json", r#"{"apiVersion": "v1",}"#, Some(MANIFEST)),
-        ("config.json", r#"{"auths": {}}"#, Some(MANIFEST)),
+        ("config.json", r#"{"auths": {}}"#, Some(SOURCE)),
+        ("package.json", r#"{"name": "app", "time": "1", "format": "esm"}"#, Some(SOURCE)),
+        ("tsconfig.json", "{\n// strict\n\"strict\": true,", Some(SOURCE)),
+        ("patch.json", r#"[{"op": "remove", "path": "/a"}]"#, Some(SOURCE)),
+        ("main.zig", "pub fn main() void {}", Some(SOURCE)),
+        ("go.mod", "module app", Some(SOURCE)),
+        ("tool", "import os", Some(SOURCE)),
+        ("Dockerfile", "ARG VERSION", Some(SOURCE)),
+        (".gitignore", "target", Some(SOURCE)),
+        ("requirements.txt", "kopf", Some(SOURCE)),
+        ("values", "image:\n  tag: v1", Some(MANIFEST)),
+        ("pom.xml", "<?xml version='1.0'?><project/>", Some(SOURCE)),
+        ("index.html", "<!doctype html><title>Shop</title>", Some(SOURCE)),
+        ("logo.svg", "<svg/>", Some(SOURCE)),
+        ("readme.md", "# Shop\n\nRun `anatomy replay`.", Some(SOURCE)),
+        ("out.json", "stale", None),
+        ("history.js", "[\n]", None),
+        ("old.log", "12:00:01 started\n12:00:02 ended", None),
+        ("app.log", "{\"msg\": \"a\"}\n{\"msg\": \"b\"}", None),
         ("client", "#!/bin/sh", Some(PROGRAM)),
         ("empty.toml", "", None),
         ("out.yaml", r#"{"format": 1, "state": {"apiVersion": "v1"}}"#, None),
         ("rows", "{\"format\":1}\n{\"form", None),
-        ("report.md", "# Outage\n\nThe step applied:\n\napiVersion: v1", None),
-        ("page", "<!doctype html>", None),
+        ("report.md", "# Outage\n\nA simulated run; the step applied:\n\napiVersion: v1", None),
+        ("page", "<!doctype html><title>Outage (simulated)</title>", None),
     ] {
-        assert_eq!(classify(name, text.as_bytes()), expected, "{name}");
+        assert_eq!(classify(name.as_ref(), text.as_bytes()), expected, "{name}");
         let utf16 = format!("\u{feff}{text}");
         let utf16 = Vec::from_iter(utf16.encode_utf16().flat_map(u16::to_le_bytes));
-        assert_eq!(classify(name, &utf16), expected.filter(|it| *it != PROGRAM), "{name}");
+        assert_eq!(classify(name.as_ref(), &utf16), expected, "{name}");
     }
 }

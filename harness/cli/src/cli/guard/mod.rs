@@ -1,7 +1,7 @@
 //! Keeps output options from replacing the user's files. It runs before a command does any work.
 //!
-//! An output may not be an input of its command, under any name, nor any other scenario, manifest,
-//! configuration file or program. Everything else can be replaced, including earlier results.
+//! An output may not be an input of its command, under any name, nor any other source or
+//! configuration file. Everything else can be replaced, including earlier results.
 //! Two outputs may not share a file.
 //!
 //! * `commands`: the inputs and outputs of each command
@@ -11,10 +11,9 @@ mod commands;
 mod content;
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use super::error::CliError;
-use super::inspection::ARTIFACT_ENTRIES;
 use super::request;
 
 /// The files that a command reads and writes.
@@ -25,7 +24,13 @@ pub struct Files<'a> {
     /// These need not exist.
     inputs: Vec<PathBuf>,
     outputs: Vec<Output<'a>>,
-    artifacts: Option<&'a Path>,
+    reserved: Vec<Reserved>,
+}
+
+/// A file or directory that the command replaces, although no option has its path.
+struct Reserved {
+    option: &'static str,
+    path: PathBuf,
 }
 
 struct Output<'a> {
@@ -45,34 +50,39 @@ impl Files<'_> {
             check_content(output.option, output.path)?;
         }
         for (n, Output { option, path, .. }) in self.outputs.iter().enumerate() {
-            let Some(file) = destination(path) else { continue };
-            let mut earlier = self.outputs[..n].iter();
-            if let Some(other) = earlier.find(|it| destination(it.path).as_ref() == Some(&file)) {
-                return Err(refusal(option, path, &format!("the output of {}", other.option)));
+            if let Some(other) = self.find_other_writer(path, &self.outputs[..n]) {
+                return Err(refusal(option, path, &format!("the output of {other}")));
             }
         }
-        match self.artifacts {
-            Some(directory) if self.has_input_among_artifacts(directory) => {
-                Err(refusal("--artifacts", directory, "an input of this command"))
+        let inputs = self.inputs.iter().map(PathBuf::as_path).chain(self.scenario.map(Path::new));
+        for input in inputs.filter_map(|input| input.canonicalize().ok()) {
+            if let Some(Reserved { option, path }) = self.find_reserved(&input) {
+                return Err(refusal(option, path, "an input of this command"));
             }
-            _ => Ok(()),
         }
+        Ok(())
+    }
+
+    /// Returns the option that also writes the file at `path`.
+    fn find_other_writer(&self, path: &Path, others: &[Output<'_>]) -> Option<&'static str> {
+        let file = destination(path)?;
+        let other = others.iter().find(|other| {
+            destination(other.path).is_some_and(|own| own == file || is_same_file(&own, &file))
+        });
+        other.map(|other| other.option).or_else(|| Some(self.find_reserved(&file)?.option))
+    }
+
+    fn find_reserved(&self, file: &Path) -> Option<&Reserved> {
+        self.reserved.iter().find(|reserved| file.starts_with(resolve(&reserved.path)))
     }
 
     fn is_input(&self, path: &Path) -> bool {
         self.inputs.iter().any(|input| is_same_file(input, path))
             || self.scenario.is_some_and(|name| is_used_by_scenario(name, path))
     }
-
-    fn has_input_among_artifacts(&self, directory: &Path) -> bool {
-        let Ok(directory) = directory.canonicalize() else { return false };
-        let inputs = self.inputs.iter().map(PathBuf::as_path).chain(self.scenario.map(Path::new));
-        let mut inputs = inputs.filter_map(|it| it.canonicalize().ok());
-        inputs.any(|it| ARTIFACT_ENTRIES.iter().any(|name| it.starts_with(directory.join(name))))
-    }
 }
 
-/// Fails if `path` is a scenario, a manifest, a configuration file or a program.
+/// Fails if `path` is a source or configuration file.
 pub fn check_content(option: &str, path: &Path) -> Result<(), CliError> {
     if !is_replaced(path) {
         return Ok(());
@@ -101,16 +111,32 @@ fn is_stream(path: &Path) -> bool {
 
 /// Returns the regular file that a write creates or replaces, without symbolic links.
 fn destination(path: &Path) -> Option<PathBuf> {
+    let is_regular = !is_stream(path) && (path.is_file() || !path.exists());
+    is_regular.then(|| resolve(path))
+}
+
+/// Like [`Path::canonicalize`], for a path whose directories the command may still have to create.
+fn resolve(path: &Path) -> PathBuf {
     /// Linux follows no more links than this.
     const LINKS_MAX: usize = 40;
-    if is_stream(path) || (path.exists() && !path.is_file()) {
-        return None;
+    let mut resolved = std::env::current_dir().unwrap_or_default();
+    follow(&mut resolved, path, &mut { LINKS_MAX });
+    resolved
+}
+
+fn follow(resolved: &mut PathBuf, path: &Path, links_left: &mut usize) {
+    for component in path.components().filter(|component| *component != Component::CurDir) {
+        if component == Component::ParentDir {
+            resolved.pop();
+            continue;
+        }
+        resolved.push(component);
+        if let (Ok(target), 1..) = (resolved.read_link(), *links_left) {
+            *links_left -= 1;
+            resolved.pop();
+            follow(resolved, &target, links_left);
+        }
     }
-    let follow = |it: &PathBuf| Some(it.parent()?.join(it.read_link().ok()?));
-    let path =
-        std::iter::successors(std::path::absolute(path).ok(), follow).take(LINKS_MAX).last()?;
-    let directory = path.parent()?;
-    Some(directory.canonicalize().as_deref().unwrap_or(directory).join(path.file_name()?))
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -172,12 +172,11 @@ impl Session {
     }
 }
 
-fn print_command_output(stream: Stream, bytes: &[u8]) {
-    // A failed write to standard output is reported when the command line ends.
-    let _ = match stream {
-        Stream::Output => output::write(Path::new("-"), bytes),
-        Stream::Error => io::stderr().write_all(bytes),
-    };
+fn print_command_output(stream: Stream, bytes: &[u8]) -> bool {
+    match stream {
+        Stream::Output => output::write(Path::new("-"), bytes).is_ok() && output::is_stdout_open(),
+        Stream::Error => io::stderr().write_all(bytes).is_ok(),
+    }
 }
 
 /// Shows what a server logs while a command runs beside it, such as the stacks that `SIGQUIT` asks for.

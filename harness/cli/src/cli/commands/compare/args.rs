@@ -20,7 +20,7 @@ pub struct CompareArgs {
     /// Seeds to run: the first N, or the range A..B (B excluded). If the scenario has a rare event,
     /// seeds without it are skipped
     #[arg(long, value_name = "N|A..B", default_value = "0..40",
-          value_parser = value_parsers::count_or_range)]
+          value_parser = value_parsers::limited_seeds)]
     pub seeds: Range<u64>,
     /// Also try mistakes in each responder step (skipped, wrong target, wrong time, too short or
     /// too long), with this many seeds each

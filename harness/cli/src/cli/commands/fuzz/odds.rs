@@ -3,6 +3,7 @@
 use super::args::FuzzArgs;
 use crate::cli::engine::Engine;
 use crate::cli::error::CliError;
+use crate::cli::value_parsers::check_run_count;
 use crate::cli::{analysis, request};
 use harness_explore::formats;
 use harness_explore::fuzz::odds::{self, POPULATIONS, SEEDS_MIN};
@@ -17,7 +18,9 @@ pub fn run(args: &FuzzArgs, engine: &Engine) -> Result<u8, CliError> {
             "--odds reseeds runs itself, so it cannot be combined with a recipe".to_owned(),
         ));
     }
-    if args.seeds().end - args.seeds().start < SEEDS_MIN {
+    let count = args.seeds().end - args.seeds().start;
+    check_run_count(count).map_err(|why| CliError::Usage(format!("--seeds: {why}")))?;
+    if count < SEEDS_MIN {
         let why = format!(
             "--seeds: --odds needs at least {SEEDS_MIN} seeds for its {POPULATIONS} populations"
         );

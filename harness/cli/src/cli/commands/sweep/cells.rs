@@ -6,11 +6,9 @@ use super::args::SweepArgs;
 use crate::cli::args::RunOptions;
 use crate::cli::error::CliError;
 use crate::cli::request;
+use crate::cli::value_parsers::{Shard, check_run_count};
 use harness_explore::sweep::{self, NumberRange, RunKey};
 use harness_scenario::{Request, Scenario};
-
-/// The number of runs in a sweep. Their lines are kept in memory.
-const RUNS_MAX: u64 = 1_000_000;
 
 /// One combination of values.
 pub struct Cell {
@@ -42,15 +40,10 @@ pub fn cells(
     let wrong = |why| CliError::Usage(format!("--range: {why}"));
     let cells = sweep::cells(ranges).map_err(wrong)?;
     let (count, seeds) = (cells.len() as u64, args.seeds.end - args.seeds.start);
-    if count.saturating_mul(seeds) > RUNS_MAX {
-        let excess = format!("{seeds} seeds exceeds the limit of {RUNS_MAX} runs");
-        return Err(match ranges.is_empty() {
-            true => {
-                CliError::Usage(format!("--seeds: {excess}; split the seeds over several sweeps"))
-            }
-            false => wrong(format!("{count} cells × {excess}")),
-        });
-    }
+    check_run_count(Shard::size(args.shard, count.saturating_mul(seeds))).map_err(|why| {
+        let cells = if ranges.is_empty() { String::new() } else { format!("{count} cells × ") };
+        CliError::Usage(format!("--seeds: {cells}{seeds} seeds: {why}; split it with --shard"))
+    })?;
     let without_ranges =
         request::request(scenario, &args.options, None).err().map(|one| one.text());
     let build = request::program_hash();

@@ -44,7 +44,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     let options = args.settings();
     let seed = options.seed;
     let settings = file.unwrap_or_default().with(options);
-    guard::Files::of_test(args, &settings).check()?;
+    guard::Files::of_test(args, &settings, &accepted_file).check()?;
     let input = read_input(&settings).map_err(CliError::Usage)?;
     let kubernetes = super::programs::find(&settings.program).map_err(CliError::Usage)?;
     let (mut test, warning) =

@@ -16,7 +16,7 @@ pub struct VerifyArgs {
     /// Seeds to check: the first N, or the range A..B (B excluded). Required unless you pass
     /// --random or --against, which defaults to 0..5
     #[arg(long, env = "ANATOMY_SEEDS", value_name = "N|A..B", required_unless_present_any = ["random", "against"],
-          value_parser = value_parsers::count_or_range)]
+          value_parser = value_parsers::limited_seeds)]
     pub seeds: Option<Range<u64>>,
     /// Test anatomy itself: generate random scenarios (the first N, or the range A..B) and check
     /// the properties (laws) that must hold for every run
