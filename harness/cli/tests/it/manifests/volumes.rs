@@ -125,7 +125,7 @@ fn static_volume_is_exclusive_only_if_it_is_a_disk() {
 #[ignore = "slow"]
 fn rolling_update_to_another_node_waits_but_recreate_finishes() {
     let stuck = run("rolling-volume", &deployment(), "+1m", &step("+0s", DEPLOY));
-    assert!(reports_multi_attach(&stuck));
+    assert!(stuck.steps[0].why.contains("Multi-Attach error"), "{:?}", stuck.steps);
     assert_eq!(state(&stuck, StateKind::MountFailing).expect("a waiting pod").end, None);
     assert!(state(&stuck, StateKind::NoReadyPod).is_none());
 
@@ -144,6 +144,17 @@ fn drain_moves_the_volume_after_its_pod_has_ended() {
         assert!(reports_multi_attach(&outcome), "{:?}", outcome.timeline);
         let seconds = recovery(&outcome).expect("a new pod");
         assert!((20.0..40.0).contains(&seconds), "{seconds}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn node_upgrade_lets_the_volume_detach_before_it_cuts_the_power() {
+    // The kubelet reports every 10 s, so one of these drains ends more than 4 s before a report.
+    for at in ["+0s", "+5s"] {
+        let outcome =
+            run("upgraded-volume", &deployment(), "+40s", &step(at, "action = 'upgrade-nodes'"));
+        assert!(recovery(&outcome).is_some_and(|seconds| seconds < 25.0), "{:?}", outcome.states);
     }
 }
 

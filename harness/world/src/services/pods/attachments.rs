@@ -108,6 +108,15 @@ impl Attachments {
         }
     }
 
+    /// Returns when no volume is attached to a node.
+    pub async fn detached_from(&self, node: &str) {
+        let is_on_node = |access: &Access| matches!(access, Access::Attached(attachment) if attachment.node == node);
+        let mut changes = self.volumes.subscribe();
+        while changes.borrow_and_update().values().any(is_on_node) {
+            changes.changed().await.expect("`self` owns the sender");
+        }
+    }
+
     fn try_mount(&self, volume: &str, node: &str) -> bool {
         let mut can_mount = false;
         self.volumes.send_if_modified(|volumes| {

@@ -1,7 +1,9 @@
-//! Corrects the results of steps that one event does not decide: rules, failing pulls and blocked drains.
+//! Corrects the results of steps that one event does not decide: rules, failing pulls, blocked drains and rollouts.
 
-use harness_scenario::outcome::event_kind::{DRAIN_BLOCKED, POD_PULL_FAILED, STEP_NO_EFFECT};
-use harness_scenario::outcome::{StepOutcome, StepResult};
+use harness_scenario::outcome::event_kind::{
+    DRAIN_BLOCKED, POD_MOUNT_FAILED, POD_PULL_FAILED, POD_STARTED, STEP_NO_EFFECT,
+};
+use harness_scenario::outcome::{StepOutcome, StepResult, meta};
 use harness_scenario::{Action, FaultAction, Scenario};
 use harness_sim::Event;
 
@@ -29,6 +31,17 @@ pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scena
                 step.result = StepResult::NoEffect;
             }
             (Action::Fault(_), _) => {}
+            (
+                Action::Deploy { .. }
+                | Action::Rollback { .. }
+                | Action::Scale { .. }
+                | Action::Object(_),
+                StepResult::Unfinished,
+            ) => {
+                if let Some(why) = volume_wait(step, events, scenario) {
+                    step.why += &format!("; a new pod cannot start ({why})");
+                }
+            }
             (_, StepResult::Unfinished) => {
                 let mut own = events.iter().filter(|it| it.process_id == step.process_id);
                 let blocked = own.rfind(|it| it.kind == DRAIN_BLOCKED);
@@ -45,4 +58,23 @@ pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scena
             _ => {}
         }
     }
+}
+
+/// Returns why a pod that began to wait for a volume during a step never started.
+fn volume_wait<'e>(
+    step: &StepOutcome,
+    events: &'e [Event],
+    scenario: &Scenario,
+) -> Option<&'e String> {
+    let mut waits = events.iter().filter(|event| {
+        event.kind == POD_MOUNT_FAILED
+            && event.fields.contains_key("attached_to")
+            && scenario.calendar.offset_of(harness_env::WallTime(event.wall)) >= step.decided_at()
+    });
+    let wait = waits.rfind(|wait| {
+        let mut starts =
+            events.iter().filter(|event| event.kind == POD_STARTED && event.id > wait.id);
+        !starts.any(|start| start.fields.get("pod") == wait.fields.get("pod"))
+    })?;
+    wait.fields.get(meta::DETAIL)
 }

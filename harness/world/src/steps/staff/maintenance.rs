@@ -20,6 +20,8 @@ use crate::services::generated_objects::MESH;
 
 /// The pause before the next machine, in which the load balancer finds the last one healthy.
 pub(super) const MACHINE_PAUSE: Duration = Duration::from_secs(15);
+/// How long an upgrade waits for a drained node's volumes to detach, as Cluster API does. A DaemonSet keeps its own.
+const DETACH_WAIT_MAX: Duration = Duration::from_secs(30);
 
 fn release(name: Option<&str>) -> Option<Version> {
     name.map(|name| name.parse().expect("the file was checked"))
@@ -101,6 +103,8 @@ impl ClusterStaff {
         for (n, node) in workers.names().iter().enumerate() {
             self.drain_all(std::slice::from_ref(node)).await?;
             self.context.edge_balancer.drain(n, self.context.scenario.workload.patience).await;
+            let _ =
+                timeout(DETACH_WAIT_MAX, self.context.images.attachments.detached_from(node)).await;
             world.power_off(node);
             if let Some(to) = release(to) {
                 workers.set_version(n, to);
