@@ -8,6 +8,10 @@ use test_support::manual as pages;
 fn flags_of_the_manual_exist() {
     let output = Command::new(env!("CARGO_BIN_EXE_mini-etcd")).arg("--help").output();
     let help = String::from_utf8(output.expect("the program starts").stdout).expect("text");
-    let cells = pages::flag_cells(include_str!("../../../docs/control-plane/mini-etcd.md"));
-    assert_eq!(pages::unknown_flags(&cells, &help), [""; 0]);
+    for page in [
+        include_str!("../../../docs/control-plane/mini-etcd.md"),
+        include_str!("../../../docs/contributors/servers.md"),
+    ] {
+        assert_eq!(pages::unknown_flags(&pages::flag_cells(page), &help), [""; 0]);
+    }
 }
