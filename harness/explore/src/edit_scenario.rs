@@ -113,7 +113,10 @@ pub(crate) fn with_defaults(source: &Source, settings: &Settings) -> Result<Stri
 /// it can be saved in another folder.
 fn table(source: &Source) -> Result<Table, String> {
     let scenario = source.parse().map_err(|error| error.to_string())?;
-    scenario.source.parse().map_err(|error| format!("{error}"))
+    let mut table: Table = scenario.source.parse().map_err(|error| format!("{error}"))?;
+    // The author named them for the original steps and levels.
+    table.remove("cause");
+    Ok(table)
 }
 
 /// Changes the steps and parses the result. `change` returns `None` if the step does not exist.
@@ -208,6 +211,7 @@ mod tests {
         let mut source = source("monzo-2017");
         let levels = r#"levels = ["reactive", "off", "forced", "canary"]"#;
         source.text = source.text.replacen(levels, r#"levels = ["canary"]"#, 1);
+        source.text = source.text.replacen(r#"= ["reactive", "forced"]"#, r#"= "canary""#, 1);
         let step = steps_of(&source, "outage", "mesh-restart")[0];
         let (_, after) =
             with_action(&source, step, &Action::RestartApiservers).expect("a valid scenario");

@@ -79,7 +79,7 @@ fn paraphrase(entry: &TimelineEntry) -> Option<String> {
             if entry.field("holder") == Some("lease") { " and its watch" } else { "" }
         ),
         kinds::ETCD_READY if entry.field("stream_limit").is_some() => {
-            "etcd starts sending its clients a stream limit".to_owned()
+            "etcd starts to limit concurrent calls, which exposes a gRPC client bug".to_owned()
         }
         kinds::ENDPOINTS_UPDATE_FAILED => "Endpoints updates start to fail".to_owned(),
         kinds::POD_MOUNT_FAILED => format!("new pods of {service} cannot mount their volumes"),

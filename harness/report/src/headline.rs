@@ -4,16 +4,21 @@ use std::collections::BTreeSet;
 
 use harness_explore::runs::RunSummary;
 use harness_explore::story::thousands;
+use harness_scenario::internal::NamedCause;
 use harness_scenario::internal::lists::{distinct, shorten};
-use harness_scenario::outcome::{OutagePeriod, Phase, Severity, Violation};
+use harness_scenario::outcome::{OutagePeriod, Period, Severity, Violation};
 use harness_scenario::{Outcome, Scenario, describe_duration};
 
 use crate::storyline::clock;
+use crate::terminal::counted;
 
 /// The number of outages in a headline.
 const OUTAGES_MAX: usize = 2;
 /// A longer list of journeys is replaced by their number.
 const NAMES_MAX: usize = 28;
+/// What the reader must know about the list of [`causes`].
+pub(crate) const CAUSES_NOTE: &str =
+    "are inputs, named by the scenario's author; `anatomy explain` tests them";
 
 /// What a verdict leads with.
 #[derive(Clone, Copy, PartialEq)]
@@ -71,45 +76,99 @@ pub(crate) fn reasons(outcome: &Outcome) -> Vec<String> {
     [own, outcome.reasons.clone()].concat()
 }
 
-/// Returns the phases of a run with an outage. A short dip at either end of another run is a phase too.
-pub(crate) fn phases(outcome: &Outcome) -> &[Phase] {
-    let has_outage = matches!(outcome.severity, Severity::Partial | Severity::Total);
-    if has_outage { &outcome.phases } else { &[] }
+/// Returns the periods of a run whose severity is an outage.
+pub(crate) fn periods(run: &RunSummary) -> &[Period] {
+    if matches!(run.severity, Severity::Partial | Severity::Total) { &run.periods } else { &[] }
 }
 
-/// Describes each stretch of outage phases: `14:10 to 15:31 (1 h 21 min), total from 15:13`.
-pub(crate) fn outages(scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> Vec<String> {
-    let calendar = &scenario.calendar;
-    let time = |at: i64| match at as f64 {
-        at if calendar.date(at) == calendar.date(0.0) => clock(scenario, run, at),
-        at => calendar.time_and_day(at),
-    };
-    let is_mixed = phases.iter().any(|it| it.name == "partial") && run.severity == Severity::Total;
-    let mut lines = Vec::new();
-    for stretch in phases.split(|it| !it.is_outage()) {
-        let Some((first, last)) = stretch.first().zip(stretch.last()) else { continue };
-        let end = if Some(last) == phases.last() { "the end".to_owned() } else { time(last.end) };
-        let length = describe_duration((last.end - first.start) as f64);
-        let mut line = format!("{} to {end} ({length})", time(first.start));
-        for total in stretch.iter().filter(|it| is_mixed && it.name == "total") {
-            line += &format!(", total from {}", time(total.start));
-            line.extend((total != last).then(|| format!(" to {}", time(total.end))));
-        }
-        lines.push(line);
+/// Returns the headline's title. It names a severity only if that holds for the whole of each outage.
+pub(crate) fn title(run: &RunSummary) -> &'static str {
+    if is_mixed(run) { "outage" } else { Headline::of_summary(run).title() }
+}
+
+fn is_mixed(run: &RunSummary) -> bool {
+    periods(run).iter().any(|period| period.severity != run.severity)
+}
+
+/// Returns the lines that follow the title.
+pub(crate) fn summary(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
+    let mut lines = outages(scenario, run);
+    if lines.is_empty() || !run.violations.is_empty() {
+        lines.extend(losses(scenario, run));
     }
-    shorten(&mut lines, OUTAGES_MAX + 1, |more| format!("and {more} later outages"));
     lines
 }
 
+/// Returns the causes that the author names, if the run has them and anything failed.
+pub(crate) fn causes(scenario: &Scenario, run: &RunSummary) -> Vec<NamedCause> {
+    let has_failed = run.severity != Severity::Ok || !run.violations.is_empty();
+    let mut causes = scenario.causes.clone();
+    causes.retain(|cause| has_failed && cause.is_present(scenario, &run.key.settings, &run.steps));
+    for cause in &mut causes {
+        let mut factors = scenario.factors.iter();
+        if factors.any(|factor| factor.assumption && cause.factors.contains_key(&factor.name)) {
+            cause.text += " (assumed)";
+        }
+    }
+    causes
+}
+
+/// Describes each partial or total outage: `14:10 to 15:31 (1 h 21 min), total from 15:13`.
+pub(crate) fn outages(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
+    let (severe, mild): (Vec<Period>, Vec<Period>) =
+        Period::join(periods(run).iter().copied()).into_iter().partition(Period::is_severe);
+    let mut lines =
+        Vec::from_iter(severe.iter().map(|whole| describe_outage(scenario, run, whole)));
+    shorten(&mut lines, OUTAGES_MAX + 1, |more| format!("and {more} later outages"));
+    if !mild.is_empty() {
+        lines.push(format!(
+            "and {} of journeys that are not critical",
+            counted(mild.len(), "outage")
+        ));
+    }
+    lines
+}
+
+fn describe_outage(scenario: &Scenario, run: &RunSummary, whole: &Period) -> String {
+    let start = edge(scenario, run, whole.start);
+    let end = edge(scenario, run, whole.end);
+    let length = describe_duration(whole.seconds());
+    let breaks = if whole.breaks > 0 { ", with breaks" } else { "" };
+    let until = if whole.has_ended { &end } else { "the end" };
+    let mut line = format!("{start} to {until} ({length}{breaks})");
+    let mut parts = Vec::new();
+    for part in periods(run).iter().filter(|part| (whole.start..whole.end).contains(&part.start)) {
+        if part.severity == whole.severity && is_mixed(run) {
+            let from = edge(scenario, run, part.start);
+            let to = edge(scenario, run, part.end);
+            let to = if to == end { String::new() } else { format!(" to {to}") };
+            parts.push(format!("from {from}{to}"));
+        }
+    }
+    shorten(&mut parts, OUTAGES_MAX + 1, |more| format!("{more} more times"));
+    if !parts.is_empty() {
+        line += &format!(", {} {}", whole.severity.name(), parts.join(" and "));
+    }
+    line
+}
+
+fn edge(scenario: &Scenario, run: &RunSummary, at: i64) -> String {
+    match scenario.calendar.date(at as f64) == scenario.calendar.date(0.0) {
+        true => clock(scenario, run, at as f64),
+        false => scenario.calendar.time_and_day(at as f64),
+    }
+}
+
 /// Says which checks failed and what users lost, in one to three lines.
-pub(crate) fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
+fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let calendar = &scenario.calendar;
     let describe = |outage: &OutagePeriod| {
         let who = match (outage.describe_journeys(), outage.journeys.len()) {
             (names, count @ 2..) if names.len() > NAMES_MAX => format!("{count} journeys"),
             (names, _) => names,
         };
-        let [start, end] = [outage.start, outage.end].map(|at| calendar.time_and_day(at as f64));
+        let times = outage.times();
+        let [start, end] = [times.start, times.end].map(|at| calendar.time_and_day(at as f64));
         let end = if outage.has_ended { &end } else { "the end" };
         format!("{who}, {start} to {end}: {}", failed(outage.failed, outage.requests))
     };
@@ -124,9 +183,7 @@ pub(crate) fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let requests = run.impact.iter().map(|it| it.requests).sum();
     match (lines.last_mut(), run.outages.len().saturating_sub(OUTAGES_MAX)) {
         (Some(_), 0) => {}
-        (Some(last), more) => {
-            *last += &format!(" (and {})", crate::terminal::counted(more, "smaller outage"))
-        }
+        (Some(last), more) => *last += &format!(" (and {})", counted(more, "smaller outage")),
         (None, _) if !run.inconclusive.is_empty() => lines.push("a check has no result".to_owned()),
         (None, _) if requests == 0 => lines.push("no check failed".to_owned()),
         (None, _) => lines.push(failed(run.impact.iter().map(|it| it.failed).sum(), requests)),

@@ -7,6 +7,7 @@ pub mod incident_report;
 #[doc(hidden)]
 pub mod interactions;
 mod map_view;
+mod phases;
 mod stand_in;
 mod story_rows;
 mod storyline;

@@ -24,6 +24,6 @@ pub(crate) fn describe(timeline: &[TimelineEntry]) -> Option<String> {
     timeline.iter().find(|it| it.kind == STANDIN_ON)?;
     let replays = timeline.iter().filter(|it| it.kind == RECONCILED);
     let booked: u64 = replays.filter_map(|it| it.field("payments")?.parse::<u64>().ok()).sum();
-    let later = (booked > 0).then(|| format!("; {} were booked later", thousands(booked)));
-    Some(format!("stand-in approved card payments without the ledger{}", later.unwrap_or_default()))
+    let later = (booked > 0).then(|| format!("; the ledger booked {} later", thousands(booked)));
+    Some(format!("a fallback (Stand-in) approved card payments{}", later.unwrap_or_default()))
 }

@@ -1,7 +1,7 @@
 //! Lays out story lines as one timeline, for the terminal and the HTML report.
 //!
-//! Rows keep the order of the lines. A line directly below its cause gets an arrow. Any other cause
-//! gets a letter, to which its effects refer.
+//! Rows keep the order of the lines. A line below its cause gets an arrow, unless a heading lies
+//! between them. Any other cause gets a letter, to which its effects refer.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +9,11 @@ use harness_explore::runs::RunSummary;
 use harness_explore::story::{Basis, Line, LineKind};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::ETCD_READY;
-use harness_scenario::outcome::{Phase, Reference, StateKind};
+use harness_scenario::outcome::{Period, Reference, Severity, StateKind};
 use harness_scenario::{Action, EtcdctlAction, Scenario};
 
+use crate::headline;
+use crate::phases::{self, PhaseStart};
 use crate::storyline::{clock, leads, links};
 
 /// The number of lines without a link. The rest are only counted.
@@ -36,62 +38,92 @@ pub(crate) enum Item {
     Row(Row),
 }
 
-/// Returns the rows, with a heading where a phase starts.
+/// The rows, with a heading where a phase starts.
+pub(crate) struct Timeline {
+    /// Defines the terms and letters that follow it. Can be empty.
+    pub legend: String,
+    pub items: Vec<Item>,
+}
+
+/// A phase, and the index of the first line after its heading.
+struct Heading {
+    text: &'static str,
+    line: usize,
+}
+
 pub(crate) fn timeline(
     scenario: &Scenario,
     run: &RunSummary,
     lines: &[Line],
-    phases: &[Phase],
-) -> Vec<Item> {
-    let rows = rows(scenario, run, lines);
+    periods: &[Period],
+) -> Timeline {
     let patience = scenario.workload.patience.as_secs_f64();
-    let positions = Vec::from_iter(phases.iter().map(|it| position(&rows, it, patience)));
-    let mut items = Vec::from_iter(rows.into_iter().map(Item::Row));
-    let mut next = items.len();
-    for (phase, position) in phases.iter().zip(positions).rev() {
-        let heading = match phase.name.as_str() {
-            "partial" => "PARTIAL OUTAGE",
-            "total" => "TOTAL OUTAGE",
-            "recovered" if is_still_failing(run, phase) => "PARTLY RECOVERED",
-            "recovered" => "RECOVERED",
-            _ => continue,
-        };
-        next = next.min(position);
-        items.insert(next, Item::Phase(heading));
+    let mut headings = Vec::new();
+    let mut next = lines.len();
+    for start in phases::starts(periods).into_iter().rev() {
+        next = next.min(position(lines, start, patience));
+        headings.insert(0, Heading { text: start.phase.heading(), line: next });
     }
-    items
+    let lines = split_at_headings(lines, &headings);
+    let mut legend = Vec::new();
+    if run.severity != Severity::Ok && !run.impact.is_empty() {
+        legend.push("journey: one kind of request");
+    }
+    if (0..lines.len()).any(|n| !distant_causes(&lines, n).is_empty()) {
+        legend.push("[A] labels a cause · (from A): caused by A · (with A): also by A");
+    }
+    Timeline { legend: legend.join(" · "), items: items(scenario, run, &lines, &headings) }
 }
 
-/// Whether the outage of a journey that is not critical continues for over a minute into a phase.
-fn is_still_failing(run: &RunSummary, phase: &Phase) -> bool {
-    let minute = phase.start + 6 * WIDTH;
-    let own = run.outages.iter().filter(|it| it.start < phase.start && it.end > minute);
-    let mut failures = own.flat_map(|it| &it.journeys).filter_map(|it| run.failed.get(&it.name));
-    failures.any(|all| {
-        all.iter().filter(|(at, count)| *count > 0 && (phase.start..minute).contains(at)).count()
-            == 6
-    })
-}
-
-/// Returns the number of rows before a phase. Requests count when they start, and a repair also
-/// saves those that are waiting, so a recovery is dated up to a timeout before its repair.
-fn position(rows: &[Row], phase: &Phase, patience: f64) -> usize {
-    let last = rows.iter().rposition(|row| {
-        let is_repair = !phase.is_outage() && row.line.kind != LineKind::State;
-        let slack = if is_repair { WIDTH as f64 + patience } else { 0.0 };
-        row.line.at.is_some_and(|at| at < phase.start as f64 + slack)
+/// Returns the number of lines before a phase. The states of an outage end over some seconds, so
+/// those ends can precede a recovery that is earlier. A later step never does.
+fn position(lines: &[Line], start: PhaseStart, patience: f64) -> usize {
+    let at = start.at as f64;
+    let is_later_step =
+        |line: &Line| line.step.is_some() && line.at.is_some_and(|own| own >= at + 1.0);
+    let count = lines.iter().position(is_later_step).unwrap_or(lines.len());
+    let last = lines[..count].iter().rposition(|line| {
+        let slack = match line.kind {
+            _ if start.phase.is_outage() => 0.0,
+            LineKind::State => 0.0,
+            _ => WIDTH as f64 + patience,
+        };
+        line.at.is_some_and(|own| own < at + slack)
     });
-    last.map_or(0, |it| it + 1)
+    last.map_or(0, |line| line + 1)
 }
 
-fn rows(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Row> {
+/// Returns the line under which line `n` is indented.
+fn parent(lines: &[Line], n: usize) -> Option<usize> {
+    (0..n).rfind(|above| lines[*above].depth < lines[n].depth)
+}
+
+/// Removes the indentation that would cross a heading.
+fn split_at_headings(lines: &[Line], headings: &[Heading]) -> Vec<Line> {
+    let mut split = lines.to_vec();
+    for n in 0..lines.len() {
+        let parent = parent(lines, n).filter(|above| {
+            headings.iter().all(|heading| !(above + 1..=n).contains(&heading.line))
+        });
+        split[n].depth = parent.map_or(0, |above| split[above].depth + 1);
+    }
+    split
+}
+
+fn items(scenario: &Scenario, run: &RunSummary, lines: &[Line], headings: &[Heading]) -> Vec<Item> {
     let links = links(lines);
     let start = run.acts.first().map_or(f64::MIN, |it| it.start.floor());
     let day_of = |it: &Line| it.at.filter(|at| *at >= start).map(|at| scenario.calendar.day(at));
     let mut today = scenario.calendar.day(0.0);
     let mut unlinked = 0;
-    let mut rows = Vec::new();
-    for (n, mut line) in with_letters(lines).into_iter().enumerate() {
+    let mut items = Vec::new();
+    let mut headings = headings.iter().peekable();
+    let remarks = remarks(scenario, run, lines);
+    for (n, (mut line, remark)) in with_letters(lines).into_iter().zip(remarks).enumerate() {
+        while let Some(heading) = headings.next_if(|heading| heading.line == n) {
+            items.push(Item::Phase(heading.text));
+        }
+        let Some(remark) = remark else { continue };
         if matches!(line.kind, LineKind::InForce | LineKind::Note) && line.at.is_some() {
             unlinked += 1;
             if unlinked > UNLINKED_MAX {
@@ -100,7 +132,7 @@ fn rows(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Row> {
         }
         line.depth = line.depth.min(DEPTH_MAX);
         line.text.extend(members_left(scenario, run, &line));
-        line.text.extend(is_assumed(scenario, run, &line).then_some(" (assumed)"));
+        line.text += &remark;
         let is_repeated = line.kind == LineKind::State
             && line.state.is_some()
             && lines[..n].iter().any(|it| it.state == line.state);
@@ -109,43 +141,42 @@ fn rows(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Row> {
         let time = line
             .at
             .map(|at| if at < start { "warm-up".to_owned() } else { clock(scenario, run, at) });
-        rows.push(Row {
+        items.push(Item::Row(Row {
             day: day_of(&line)
                 .filter(|it| std::mem::replace(&mut today, it.clone()) != *it)
                 .unwrap_or_default(),
             time: time.unwrap_or_default(),
             feedback: line.in_loop.then(|| first.unwrap_or(n)),
             line,
-        });
+        }));
     }
+    items.extend(headings.map(|heading| Item::Phase(heading.text)));
     if unlinked > UNLINKED_MAX {
         let text = format!(
             "and {} without a link",
             crate::terminal::counted(unlinked - UNLINKED_MAX, "later step")
         );
         let line = Line::new(LineKind::InForce, None, 0, text, Basis::Untested);
-        rows.push(Row { line, day: String::new(), time: String::new(), feedback: None });
+        items.push(Item::Row(Row {
+            line,
+            day: String::new(),
+            time: String::new(),
+            feedback: None,
+        }));
     }
-    rows
+    items
 }
 
 /// Returns the causes of line `n` that neither its arrows nor a loop's bracket show.
 fn distant_causes(lines: &[Line], n: usize) -> BTreeSet<usize> {
     let line = &lines[n];
-    let parent = |n: &usize| (0..*n).rfind(|above| lines[*above].depth < lines[*n].depth);
-    let above = Vec::from_iter(std::iter::successors(Some(n), parent));
+    let above = Vec::from_iter(std::iter::successors(Some(n), |n| parent(lines, *n)));
     // An end names its step.
     let causes =
         line.causes.iter().copied().filter(|it| line.kind != LineKind::End && !above.contains(it));
     causes
         .filter(|it| lines.get(*it).is_some_and(|cause| !(cause.in_loop && line.in_loop)))
         .collect()
-}
-
-/// Explains the letters, if any line has one.
-pub(crate) fn legend(lines: &[Line]) -> Option<&'static str> {
-    let has_letters = (0..lines.len()).any(|n| !distant_causes(lines, n).is_empty());
-    has_letters.then_some("refer to other lines: `from` names a cause, `with` a second one")
 }
 
 fn with_letters(lines: &[Line]) -> Vec<Line> {
@@ -174,13 +205,36 @@ fn letter(n: usize) -> String {
     char::from(b'A' + (n % 26) as u8).to_string().repeat(n / 26 + 1)
 }
 
-/// Whether a line is the first step of a factor that no source documents.
-fn is_assumed(scenario: &Scenario, run: &RunSummary, line: &Line) -> bool {
-    let mut assumed = scenario.factors.iter().filter(|it| it.assumption);
-    let first_step = |name| run.steps.iter().position(|it| it.factor.as_ref() == Some(name));
-    line.step.is_some()
-        && line.kind != LineKind::End
-        && assumed.any(|it| first_step(&it.name) == line.step)
+/// Returns what the scenario says about each line's step: that it is assumed, or a named cause. The
+/// first step of an assumed factor stands for its later steps without a link, which get `None`.
+fn remarks(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Option<String>> {
+    let factors = Vec::from_iter(lines.iter().map(|line| {
+        let step = line.step.filter(|_| line.kind != LineKind::End)?;
+        run.steps.get(step)?.factor.as_ref()
+    }));
+    let mut remarks = vec![Some(String::new()); lines.len()];
+    for factor in scenario.factors.iter().filter(|factor| factor.assumption) {
+        let mut own = (0..lines.len()).filter(|n| factors[*n] == Some(&factor.name));
+        let Some(first) = own.next() else { continue };
+        let mut folded = 0;
+        for n in own.filter(|n| lines[*n].kind == LineKind::InForce) {
+            remarks[n] = None;
+            folded += 1;
+        }
+        remarks[first] = Some(match folded {
+            0 => " (assumed)".to_owned(),
+            _ => format!(" (assumed, with {})", crate::terminal::counted(folded, "related step")),
+        });
+    }
+    for cause in headline::causes(scenario, run) {
+        let first = factors
+            .iter()
+            .position(|name| name.is_some_and(|name| cause.factors.contains_key(name)));
+        if let Some(remark) = first.and_then(|n| remarks[n].as_mut()) {
+            *remark += &format!(" (root cause: {})", cause.title);
+        }
+    }
+    remarks
 }
 
 /// Counts the etcd members after a step that powers some off, unless any was removed before.

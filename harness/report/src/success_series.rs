@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use harness_explore::runs::RunSummary;
 use harness_scenario::outcome::buckets::{Bucket, missed_buckets};
-use harness_scenario::{Journey, Scenario};
+use harness_scenario::{EntryPoint, Journey, Scenario};
 
 const SERIES_MAX: usize = 6;
 const NAME_MAX: usize = 24;
@@ -16,6 +16,8 @@ pub(crate) struct Series {
     pub buckets: Vec<Bucket>,
     /// The starts of the buckets in which a journey missed its objective.
     pub missed: Vec<i64>,
+    /// Whether it includes the requests that Stand-in can approve.
+    pub has_card_payments: bool,
 }
 
 /// Returns the curves, starting with the journey that missed its objective for longest.
@@ -26,7 +28,13 @@ pub(crate) fn select(scenario: &Scenario, run: &RunSummary) -> Vec<Series> {
             true => journey.name.chars().take(NAME_MAX - 1).chain(['…']).collect(),
             false => journey.name.clone(),
         };
-        Series { name, missed: missed_buckets(&buckets, journey.objective), buckets }
+        let has_card_payments = journey.entry == EntryPoint::DataCentre;
+        Series {
+            name,
+            missed: missed_buckets(&buckets, journey.objective),
+            buckets,
+            has_card_payments,
+        }
     };
     let mut all = Vec::from_iter(scenario.workload.journeys.iter().map(series));
     all.retain(|it| !it.buckets.is_empty());
@@ -44,6 +52,7 @@ fn fit(mut all: Vec<Series>, room: usize, label: &str) -> Vec<Series> {
         all.push(Series {
             name: format!("{} {label}", rest.len()),
             buckets: sum(rest.iter().flat_map(|it| &it.buckets)),
+            has_card_payments: rest.iter().any(|series| series.has_card_payments),
             missed: rest.into_iter().flat_map(|it| it.missed).collect(),
         });
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::internal::commands::Commands;
 use crate::internal::manifests::Manifests;
-use crate::recorded_incident::{RecordedPhase, Reference};
+use crate::recorded_incident::{NamedCause, RecordedPhase, Reference};
 use crate::settings::constraint::Constraint;
 use crate::settings::factor::{Factor, Number};
 use crate::settings::{Setting, Settings};
@@ -61,6 +61,9 @@ pub struct Scenario {
     pub constraints: Vec<Constraint>,
     /// The numbers that can differ between runs.
     pub numbers: Vec<Number>,
+    /// The root causes that the author names.
+    #[doc(hidden)]
+    pub causes: Vec<NamedCause>,
     /// The phases of the recorded incident.
     pub phases: Vec<RecordedPhase>,
     /// Moments of the recorded incident.

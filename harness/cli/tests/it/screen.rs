@@ -1,5 +1,7 @@
 //! `run`, `replay` and `explain` print one screen, and the long page on request.
 
+mod figures;
+
 use super::bystanders::etcd_scenario;
 use super::cause_graph::words;
 use super::claims::scenario;

@@ -137,10 +137,7 @@ impl Tail<'_> {
             false => " (requests fail in that time without that step too)",
         };
         let claim = format!("outlasts {trigger}{undoing} by {bound}{length}{pause}{why}{but}");
-        // Outages that overlap can share their tail.
-        if !findings.has_note_ending(&claim) {
-            findings.add_note(format!("in this run, {name} {claim}"));
-        }
+        findings.add_tail(name, claim);
         let kinds = lists::group_by(persisting, |a, b| states[*a].kind == states[*b].kind);
         kinds.iter().take(2).map(|same| same[0]).collect()
     }
@@ -156,9 +153,11 @@ fn prolonged(on: &Experiments, failure: &Failure, other: &RunSummary) -> Option<
             periods.filter(|it| it.start <= outage.end).map(|it| it.end).max()?
         }
     };
+    let same = other.outages.iter().chain(&other.degradation).find(|period| period.end == end);
+    let exact = same.map_or(end, |period| period.times().end);
     is_prolonged(outage, end, other).then(|| match end as f64 {
         end if end >= other.ended().floor() => "this run never recovers".to_owned(),
-        end => format!("this run recovers at {}", on.time(end)),
+        _ => format!("this run recovers at {}", on.time(exact as f64)),
     })
 }
 
@@ -176,10 +175,9 @@ pub(super) fn add(
         let text = format!("{} is over, but {} is not", trigger.name, failure.name);
         findings.add_end(window.start, Some(trigger.index), text, Basis::Observed);
     }
-    if !failure.outage.is_some_and(|it| it.has_ended) {
-        return Ok(());
-    }
-    let (name, end) = (failure.name, failure.window.end);
+    let Some(outage) = failure.outage.filter(|outage| outage.has_ended) else { return Ok(()) };
+    let name = failure.name;
+    let end = outage.times().end as f64;
     let mut is_explained = false;
     for n in 0..on.base.steps.len() {
         let removal = on.planned(n).and_then(|step| on.found.removal_of(step));
@@ -191,6 +189,13 @@ pub(super) fn add(
             && (end - at < TAIL_MIN || removal.severity >= on.base.severity)
             && let Some(until) = prolonged(on, failure, &*on.run_with(&[removal])?)
         {
+            if at >= end + 1.0 {
+                findings.add_note(format!(
+                    "{}, which keeps {name} from returning (without it, {until})",
+                    line.text
+                ));
+                continue;
+            }
             let effect = match end - at < TAIL_MIN {
                 true => format!("ends {name}"),
                 false => format!("lets {name} end at {}", on.time(end)),
@@ -201,7 +206,7 @@ pub(super) fn add(
         }
     }
     for step in &failure.steps {
-        if let Some(at) = expires(step).filter(|at| end - at < TAIL_MIN && *at < failure.latest(on))
+        if let Some(at) = expires(step).filter(|at| end - at < TAIL_MIN && *at < end + 1.0)
             && let Some(run) = variant::extend(on, step.index, at - step.at + EXTENSION)?
             && let Some(until) = prolonged(on, failure, &run)
         {
@@ -212,7 +217,6 @@ pub(super) fn add(
     }
     // If it lasts into a gap between acts, the time of its end is unknown.
     let is_seen = on.base.acts.iter().any(|act| (act.start..act.end).contains(&end));
-    // A recorded recovery has an exact time, whereas `end` is a bucket boundary.
     if is_seen && !is_explained && !findings.has_end_near(end) {
         findings.add_end(end, None, format!("{name} ends"), Basis::Observed);
     }

@@ -113,6 +113,7 @@ fn parse_edited(on: &Experiments, mut file: Table) -> Option<(Scenario, Settings
     let has_unused = on.scenario.parameters.iter().any(|it| is_unused(it));
     if has_unused {
         file.remove("constraint");
+        file.remove("cause");
         for key in ["factor", "number"] {
             if let Some(all) = file.get_mut(key).and_then(Value::as_array_mut) {
                 all.retain(|it| !it.get("name").and_then(Value::as_str).is_some_and(is_unused));

@@ -10,6 +10,7 @@ mod draw_clients;
 mod draw_platform;
 mod draw_rules;
 mod draw_steps;
+mod figures;
 mod plant;
 mod plant_pairs;
 mod reasons;
@@ -76,6 +77,12 @@ pub enum Law {
     /// It also has their mechanism and the end. This is only counted.
     #[doc(hidden)]
     CompletePair,
+    /// The screen, `--verbose`, Markdown and HTML show the same times, durations and counts.
+    #[doc(hidden)]
+    ViewsAgree,
+    /// No outage ends before the step that is said to end it.
+    #[doc(hidden)]
+    EndsAfterFix,
 }
 
 impl Law {
@@ -93,6 +100,10 @@ impl Law {
         Law::Reasons,
         Law::Downtimes,
     ];
+
+    /// The laws of the views of a run. They are checked after [`Law::ALL`].
+    #[doc(hidden)]
+    pub const OF_VIEWS: [Law; 2] = [Law::ViewsAgree, Law::EndsAfterFix];
 
     /// The laws of stories. They have a case of their own for each number.
     #[doc(hidden)]
@@ -116,6 +127,8 @@ impl Law {
             Law::Replays => "the replay command reproduces the digest",
             Law::Reasons => "every failed request has a reason and a place",
             Law::Downtimes => "no apiserver runs while the verdict says so",
+            Law::ViewsAgree => "all views show the same times, durations and counts",
+            Law::EndsAfterFix => "no outage ends before the step that is said to end it",
             Law::TrueStory => "the story of a planted step says nothing false",
             Law::TruePair => "the explanation of a planted pair says nothing false",
             Law::BothCauses => "that explanation names both causes (only counted)",
@@ -159,6 +172,21 @@ impl Checker<'_> {
     /// # Errors
     /// The first broken law.
     pub fn check(&self, case: &Case, path: &Path, last: Law) -> Result<BTreeSet<Law>, Broken> {
+        self.check_with_views(case, path, last, |_, _, _| Vec::new())
+    }
+
+    /// As [`Checker::check`], with the views for [`Law::OF_VIEWS`].
+    ///
+    /// # Errors
+    /// The first broken law.
+    #[doc(hidden)]
+    pub fn check_with_views(
+        &self,
+        case: &Case,
+        path: &Path,
+        last: Law,
+        render: views::Render,
+    ) -> Result<BTreeSet<Law>, Broken> {
         let ends = |evidence| Broken { law: Law::Ends, evidence };
         let request = request(case, path).map_err(ends)?;
         let outcome = (self.execute)(&request).map_err(ends)?;
@@ -166,7 +194,7 @@ impl Checker<'_> {
         let mut replay =
             || replayed.get_or_insert_with(|| self.replay(case, path, &request, &outcome)).clone();
         let mut applied = BTreeSet::new();
-        for law in Law::ALL.into_iter().filter(|law| *law <= last) {
+        for law in Law::ALL.into_iter().chain(Law::OF_VIEWS).filter(|law| *law <= last) {
             let finding = match law {
                 Law::Ends => Ok(true),
                 Law::NoViolation => no_violation(&outcome),
@@ -188,6 +216,11 @@ impl Checker<'_> {
                 Law::Replays => replay(),
                 Law::Reasons => reasons::are_complete(&outcome),
                 Law::Downtimes => reasons::none_runs_while_down(&outcome),
+                Law::ViewsAgree => {
+                    let pages = render(&request.scenario, &outcome, None);
+                    figures::views_agree(&request.scenario, &outcome, &pages)
+                }
+                Law::EndsAfterFix => figures::ends_after_its_fix(&request.scenario, &outcome, &[]),
                 Law::TrueStory
                 | Law::CompleteStory
                 | Law::TruePair
@@ -231,7 +264,19 @@ impl Checker<'_> {
     }
 
     /// Returns a case that breaks the same law and has no step, factor or journey to spare.
-    pub fn shrink(&self, mut case: Case, mut broken: Broken, path: &Path) -> (Case, Broken) {
+    pub fn shrink(&self, case: Case, broken: Broken, path: &Path) -> (Case, Broken) {
+        self.shrink_with_views(case, broken, path, |_, _, _| Vec::new())
+    }
+
+    /// As [`Checker::shrink`], with the views for [`Law::OF_VIEWS`].
+    #[doc(hidden)]
+    pub fn shrink_with_views(
+        &self,
+        mut case: Case,
+        mut broken: Broken,
+        path: &Path,
+        render: views::Render,
+    ) -> (Case, Broken) {
         let (mut checks, mut passing) = (0, Vec::new());
         'smaller: loop {
             for simpler in case.simpler() {
@@ -242,7 +287,7 @@ impl Checker<'_> {
                     continue;
                 }
                 checks += 1;
-                match self.check(&simpler, path, broken.law) {
+                match self.check_with_views(&simpler, path, broken.law, render) {
                     Err(again) if again.law == broken.law => {
                         (case, broken) = (simpler, again);
                         continue 'smaller;

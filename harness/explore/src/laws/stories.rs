@@ -12,7 +12,7 @@ use harness_scenario::{Outcome, Request};
 
 use super::plant::harm;
 use super::views::Render;
-use super::{Case, Checker, Law, request};
+use super::{Case, Checker, Law, figures, request};
 use crate::attribution::Attribution;
 use crate::counterfactual::{Explanation, Mechanism, Plan, explain};
 use crate::runs::summary::is_gone;
@@ -190,7 +190,7 @@ impl Planted<'_> {
         self.check_lines(&attribution.lines).map(|()| attribution.clone())
     }
 
-    /// Checks that all views follow the lines, and that none has a step whose removal changes nothing.
+    /// Checks that all views agree and follow the lines, and that none has a step whose removal changes nothing.
     fn check_views(&self, found: Option<&Explanation>, lines: &[Line]) -> Result<(), String> {
         let scenario = self.runs.scenario();
         let refuted = found.map(|it| it.refuted_steps(scenario, self.run)).unwrap_or_default();
@@ -200,9 +200,11 @@ impl Planted<'_> {
         let steps =
             refuted.iter().filter_map(|n| story::step_line(scenario, self.run, *n, Basis::Tested));
         let texts = Vec::from_iter(steps.map(|it| it.text));
-        (self.render)(scenario, self.outcome, found)
-            .iter()
-            .try_for_each(|it| it.check(lines, &texts))
+        let passages = (self.render)(scenario, self.outcome, found);
+        figures::views_agree(scenario, self.outcome, &passages)?;
+        figures::ends_after_its_fix(scenario, self.outcome, lines)?;
+        let mut parts = passages.iter().filter(|passage| !passage.is_page());
+        parts.try_for_each(|passage| passage.check(lines, &texts))
     }
 
     /// Checks that neither cause alone has a state that is said to need both.

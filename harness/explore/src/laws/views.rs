@@ -5,6 +5,15 @@ use harness_scenario::{Outcome, Scenario};
 use crate::counterfactual::Explanation;
 use crate::line::Line;
 
+/// The name of the whole page that `run` prints.
+pub const SCREEN: &str = "the summary screen";
+/// The same with `--verbose`.
+pub const VERBOSE: &str = "the verbose page";
+/// The name of the whole post-mortem.
+pub const MARKDOWN: &str = "the Markdown post-mortem";
+/// The name of the whole HTML page.
+pub const HTML: &str = "the HTML report";
+
 /// A part of a view that is read in order, such as a timeline or one sentence.
 pub struct Passage {
     /// The name of the view.
@@ -17,6 +26,11 @@ pub struct Passage {
 pub type Render = fn(&Scenario, &Outcome, Option<&Explanation>) -> Vec<Passage>;
 
 impl Passage {
+    /// Whether it is a whole page, which tells the story in several orders.
+    pub(super) fn is_page(&self) -> bool {
+        [SCREEN, VERBOSE, MARKDOWN, HTML].contains(&self.view)
+    }
+
     /// `refuted` has the texts of the refuted steps. A text that several lines share is not checked.
     pub(super) fn check(&self, lines: &[Line], refuted: &[String]) -> Result<(), String> {
         let Passage { view, text } = self;

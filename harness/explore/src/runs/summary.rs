@@ -11,7 +11,7 @@ use harness_scenario::internal::ViolationDetail;
 use harness_scenario::internal::causes::{Graph, Records, recorded};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{
-    ActSpan, Goal, Outage, OutagePeriod, PoolState, Reached, Severity, State, StepOutcome,
+    ActSpan, Goal, Outage, OutagePeriod, Period, PoolState, Reached, Severity, State, StepOutcome,
     TimelineEntry, Violation,
 };
 use harness_scenario::{Outcome, Scenario};
@@ -46,6 +46,10 @@ pub struct RunSummary {
     /// The outages, the largest loss first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<OutagePeriod>,
+    /// The course of the outages. Earlier releases did not store it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub periods: Vec<Period>,
     /// The missed objectives of a run without `outages`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub degradation: Option<OutagePeriod>,
@@ -176,6 +180,7 @@ impl RunSummary {
             outage: outcome.outage(),
             degradation: outages.is_empty().then(|| outcome.degradation(scenario)).flatten(),
             outages,
+            periods: outcome.periods(scenario),
             focus: None,
             acts: outcome.acts.clone(),
             steps: outcome.steps.clone(),

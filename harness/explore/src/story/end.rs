@@ -21,7 +21,9 @@ impl Part<'_> {
             )
         } else {
             let own = self.own?;
-            let step = self.named_steps(|| own.ended_by.iter()).pop()?;
+            let over = (self.outage.times().end + 1) as f64;
+            let steps = self.named_steps(|| own.ended_by.iter());
+            let step = steps.into_iter().rfind(|step| step.at < over)?;
             let what = words::link(self.scenario, self.run, &step);
             (Basis::Tested, format!("ends after {what} at {}", self.time(step.at)))
         };

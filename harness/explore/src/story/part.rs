@@ -1,5 +1,7 @@
 //! One outage in a story: its losses and its tested causes.
 
+use std::ops::Range;
+
 use super::words::{self, latency, thousands};
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
@@ -9,7 +11,7 @@ use harness_scenario::internal::Calls;
 use harness_scenario::internal::causes::recorded::Recorded;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
-    Account, FailureCount, FailureReason, Link, OutagePeriod, Severity, StepOutcome,
+    Account, FailureCount, FailureReason, Link, OutagePeriod, Period, Severity, StepOutcome,
 };
 use harness_scenario::{Scenario, describe_duration};
 
@@ -109,13 +111,8 @@ impl<'a> Part<'a> {
     }
 
     pub fn loss(&self) -> String {
-        let OutagePeriod { start, end, failed, requests, .. } = *self.outage;
-        // The start is rounded down, and must not precede the step that has caused the first failure.
-        let first =
-            self.account().and_then(|it| it.chains.first()).into_iter().flat_map(|it| &it.links);
-        let latest = (start + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
-        let causes = first.filter(|it| it.is_action() && it.at < latest.min(end as f64 - 1.0));
-        let start = causes.map(|it| it.at.floor() as i64).fold(start, i64::max);
+        let OutagePeriod { failed, requests, .. } = *self.outage;
+        let Range { start, end } = self.outage.times();
         let until =
             if self.outage.has_ended { self.time(end as f64) } else { "the end".to_owned() };
         let breaks = if self.outage.resumed.is_some() { " with breaks" } else { "" };
@@ -145,16 +142,22 @@ impl<'a> Part<'a> {
             .reached
             .iter()
             .filter(|it| [Severity::Partial, Severity::Total].contains(&it.severity));
-        match reached
-            .filter_map(|it| Some((it.severity, it.at.filter(|at| period.contains(at))?)))
-            .max()
-        {
-            Some((severity, at)) if at > self.outage.start + 3 * WIDTH => {
-                format!(", a {} outage from {}", severity.name(), self.time(at as f64))
-            }
-            Some((severity, _)) => format!(", a {} outage", severity.name()),
-            None => String::new(),
-        }
+        let reached =
+            reached.filter_map(|it| Some((it.severity, it.at.filter(|at| period.contains(at))?)));
+        let Some((severity, at)) = reached.max() else { return String::new() };
+        let own = self.run.periods.iter().copied().filter(|period| period.severity >= severity);
+        let own = Period::join(own).into_iter().find(|period| period.end > at);
+        let outage = self.outage.times();
+        let times = own.map_or(at..outage.end, |period| period.start..period.end);
+        let from = self.time(times.start as f64);
+        let to = self.time(times.end as f64);
+        let when = match (times.start > outage.start, times.end < outage.end) {
+            (true, true) => format!(" from {from} to {to}"),
+            (true, false) => format!(" from {from}"),
+            (false, true) => format!(" until {to}"),
+            (false, false) => String::new(),
+        };
+        format!(", a {} outage{when}", severity.name())
     }
 
     /// Whether one of `names` is the factor or the switch of a step.

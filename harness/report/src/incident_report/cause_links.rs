@@ -193,11 +193,12 @@ impl Graph<'_> {
                 sources.extend(self.conditions(found, &established(&found.causes)));
             }
         }
-        let time = [outage.start, outage.end]
+        let times = outage.times();
+        let time = [times.start, times.end]
             .map(|at| self.report.scenario.calendar.time(at as f64))
             .join("–");
         let (length, journeys) =
-            (duration((outage.end - outage.start) as f64), outage.describe_journeys());
+            (duration((times.end - times.start) as f64), outage.describe_journeys());
         if self.run.outages.is_empty() {
             self.add_result("degraded", &time, "Objectives missed".to_owned(), &sources);
         } else {

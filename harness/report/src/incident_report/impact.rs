@@ -14,7 +14,7 @@ use super::alerts::Alerts;
 use harness_explore::runs::summary;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH, missed_buckets};
 use harness_scenario::outcome::event_kind::RECONCILED;
-use harness_scenario::outcome::{JourneyOutcome, Outage, Phase};
+use harness_scenario::outcome::{JourneyOutcome, Period, Severity};
 use harness_scenario::{Outcome, Scenario, SystemKind};
 
 const MINUTE: i64 = 60;
@@ -110,54 +110,55 @@ pub struct JourneyImpact {
 pub fn impact(report: &Report) -> Impact {
     let Report { scenario, outcome, events, .. } = report;
     let alerts = Alerts::of(events, outcome.acts.last().map_or(0.0, |act| act.end));
-    let (outage, periods) = (outcome.outage(), outcome.outage_periods(scenario));
+    let periods = outcome.periods(scenario);
+    let severe = Vec::from_iter(periods.iter().copied().filter(Period::is_severe));
     let lost = summary::impact(outcome, f64::MIN);
     let journeys = outcome.journeys.iter().zip(&lost);
     let outages = outcome.outages();
-    let (span, all_periods) = (Outage::spanning(outage, &outages), outage_periods(report));
     let failing = || outages.iter().flat_map(|outage| &outage.journeys);
     let affected = BTreeSet::from_iter(failing().map(|one| one.name.as_str()));
     let journeys = journeys.map(|(journey, lost)| {
-        let start = failing().filter(|one| one.name == journey.name).map(|one| one.start).min();
+        let own = failing().filter(|one| one.name == journey.name);
+        let start = own.map(|one| outcome.edges.refine(one.start..one.end).start).min();
         journey_impact(scenario, &alerts, journey, start, lost.lost_seconds)
     });
     let complete = outcome.until.is_none() && outcome.stopped_at.is_none();
     Impact {
         outages: outages.len(),
-        in_outages: all_periods.iter().map(Phase::seconds).sum(),
-        span: span.map_or(0.0, |span| span.seconds()),
+        in_outages: seconds_in(&periods),
+        span: span(&periods),
         affected: affected.len().max(blast_radius(&outcome.journeys)),
-        outage: outage.map_or(0.0, |outage| outage.seconds()),
-        failing: periods.iter().map(Phase::seconds).sum(),
-        total: periods.iter().filter(|one| one.name == "total").map(Phase::seconds).sum(),
+        outage: span(&severe),
+        failing: seconds_in(&severe)
+            - severe.iter().map(|period| period.breaks).sum::<i64>() as f64,
+        total: seconds_in(severe.iter().filter(|period| period.severity == Severity::Total)),
         requests: outcome.journeys.iter().map(|journey| journey.requests).sum(),
         failed: outcome.journeys.iter().map(|journey| Bucket::sum(&journey.buckets).failed()).sum(),
         lost: lost.iter().map(|one| one.lost_seconds).sum(),
         blast_radius: blast_radius(&outcome.journeys),
-        detected_after: span.and_then(|span| detected_after(report, span.began as f64)),
-        mitigated_after: span.and_then(|span| mitigated(report, span, &affected)),
-        undetected: is_monitored(scenario).then(|| undetected(&all_periods, &alerts)),
+        detected_after: periods
+            .first()
+            .and_then(|first| detected_after(report, first.start as f64)),
+        mitigated_after: mitigated(report, &periods, &affected),
+        undetected: is_monitored(scenario).then(|| undetected(&periods, &alerts)),
         replayed_payments: replayed_payments(report),
         data_errors: complete.then(|| outcome.violations.iter().filter(|v| v.data_loss).count()),
         journeys: journeys.collect(),
     }
 }
 
-/// Returns the periods that are partial or total, and as `outage` the other times at which one lasts.
-pub fn outage_periods(report: &Report) -> Vec<Phase> {
-    let mut periods = report.outcome.outage_periods(report.scenario);
-    let outages = report.outcome.outages();
-    let journeys = outages.iter().flat_map(|outage| &outage.journeys);
-    let starts = journeys.flat_map(|one| (one.start..one.end).step_by(WIDTH as usize));
-    let others = starts.filter(|at| periods.iter().all(|it| !(it.start..it.end).contains(at)));
-    let others = Vec::from_iter(BTreeSet::from_iter(others));
-    periods.extend(others.chunk_by(|one, next| next - one == WIDTH).map(|starts| Phase {
-        name: "outage".to_owned(),
-        start: starts[0],
-        end: starts[starts.len() - 1] + WIDTH,
-    }));
-    periods.sort_by_key(|period| period.start);
-    periods
+fn seconds_in<'p>(periods: impl IntoIterator<Item = &'p Period>) -> f64 {
+    periods.into_iter().map(|period| period.end - period.start).sum::<i64>() as f64
+}
+
+/// Returns the time from the start of the first period to the end of the last.
+fn span(periods: &[Period]) -> f64 {
+    periods.first().zip(periods.last()).map_or(0.0, |(first, last)| (last.end - first.start) as f64)
+}
+
+/// Returns the style of a period's band: `total`, `partial` or `outage`.
+pub fn band_name(period: &Period) -> String {
+    if period.is_severe() { period.severity.name() } else { "outage" }.to_owned()
 }
 
 /// Returns the time from `from` to the first alert that fires then or later.
@@ -251,17 +252,24 @@ fn blast_radius(journeys: &[JourneyOutcome]) -> usize {
 
 /// Returns the time from the start of the outage until every critical or `affected` journey has met its
 /// objective for a minute; none if the run or the act ended earlier.
-fn mitigated(report: &Report, outage: Outage, affected: &BTreeSet<&str>) -> Option<f64> {
+fn mitigated(report: &Report, periods: &[Period], affected: &BTreeSet<&str>) -> Option<f64> {
     let Report { scenario, outcome, .. } = report;
-    let ended = outage.ended.filter(|ended| !ends_with_its_act(outcome, *ended as f64))?;
-    let mut over = ended;
+    let (first, last) = periods.first().zip(periods.last())?;
+    if periods.iter().any(|period| !period.has_ended) || ends_with_its_act(outcome, last.end as f64)
+    {
+        return None;
+    }
+    // The requests of this bucket can have waited for the end.
+    let from = outcome.edges.ends.iter().find(|edge| edge.at == last.end);
+    let from = from.map_or(last.end, |edge| edge.boundary);
+    let mut over = last.end;
     for known in
         scenario.workload.journeys.iter().filter(|it| it.critical || affected.contains(&*it.name))
     {
         let journey = outcome.journeys.iter().find(|journey| journey.name == known.name)?;
-        over = over.max(recovered_at(&journey.buckets, known.objective, ended)?);
+        over = over.max(recovered_at(&journey.buckets, known.objective, from)?);
     }
-    Some((over - outage.began) as f64)
+    Some((over - first.start) as f64)
 }
 
 /// Returns the start of the first minute from `from` on that meets the objective; without later
@@ -280,8 +288,8 @@ fn recovered_at(buckets: &[Bucket], objective: f64, from: i64) -> Option<i64> {
 }
 
 /// Returns the duration of the outage without an alert.
-fn undetected(phases: &[Phase], alerts: &Alerts) -> f64 {
-    let seconds = phases.iter().flat_map(|phase| seconds(phase.start..phase.end));
+fn undetected(periods: &[Period], alerts: &Alerts) -> f64 {
+    let seconds = periods.iter().flat_map(|period| seconds(period.start..period.end));
     seconds.filter(|at| !alerts.is_any_firing(*at)).count() as f64
 }
 

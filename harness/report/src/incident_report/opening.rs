@@ -17,6 +17,10 @@ const MARKER_WIDTH: i64 = 20;
 #[derive(Serialize)]
 pub struct Opening {
     pub losses: Vec<String>,
+    /// The title and the text of each cause that the author names.
+    pub causes: Vec<[String; 2]>,
+    pub causes_note: &'static str,
+    pub legend: String,
     pub curves: Vec<Curve>,
     pub ticks: Vec<Tick>,
     /// The label and position of each marker.
@@ -68,10 +72,10 @@ pub fn opening(report: &Report) -> Opening {
     let position =
         |at| (!curves.is_empty() && axis.contains(at)).then(|| axis.x(at).round() as i64);
     let lines = storyline::lines(scenario, &run, found);
-    let phases = headline::phases(outcome);
+    let timeline = story_rows::timeline(scenario, &run, &lines, headline::periods(&run));
     let mut markers = Vec::new();
     let mut links = Vec::new();
-    for item in story_rows::timeline(scenario, &run, &lines, phases) {
+    for item in timeline.items {
         links.push(match item {
             Item::Phase(phase) => Link { phase, ..Link::default() },
             Item::Row(story_rows::Row { line, day, time, .. }) => {
@@ -90,12 +94,14 @@ pub fn opening(report: &Report) -> Opening {
             }
         });
     }
-    let outages = headline::outages(scenario, &run, phases).into_iter();
+    let mut losses = headline::summary(scenario, &run);
+    losses.extend(stand_in::describe(&run.timeline));
+    let causes = headline::causes(scenario, &run).into_iter();
     Opening {
-        losses: outages
-            .chain(headline::losses(scenario, &run))
-            .chain(stand_in::describe(&run.timeline))
-            .collect(),
+        losses,
+        causes: causes.map(|cause| [cause.title, cause.text]).collect(),
+        causes_note: headline::CAUSES_NOTE,
+        legend: timeline.legend,
         ticks: axis.ticks(scenario),
         markers,
         links,

@@ -7,7 +7,7 @@ use super::{Report, cause_text};
 use crate::headline::Headline;
 use crate::terminal::{duration, thousands};
 use harness_explore::story::{Sentence, story, summarize};
-use harness_scenario::outcome::{Downtime, MissedObjectives, Outage, Severity};
+use harness_scenario::outcome::{Downtime, MissedObjectives, Period, Severity};
 
 /// The start of the report.
 #[derive(Serialize)]
@@ -27,10 +27,15 @@ pub struct Overview {
 /// Returns the overview of a run.
 pub fn overview(report: &Report) -> Overview {
     let Report { scenario, outcome, .. } = report;
-    let (impact, outage) = (impact::impact(report), outcome.outage());
-    let missed = outcome.missed_objectives(scenario);
+    let impact = impact::impact(report);
+    let periods = outcome.periods(scenario);
+    let outage = periods.iter().find(|period| period.is_severe());
+    let missed = outcome.missed_objectives(scenario).map(|missed| {
+        let times = outcome.edges.refine(missed.from as i64..missed.to as i64);
+        MissedObjectives { from: times.start as f64, to: times.end as f64, ..missed }
+    });
     let began =
-        outage.map(|outage| outage.began as f64).or(missed.as_ref().map(|missed| missed.from));
+        outage.map(|outage| outage.start as f64).or(missed.as_ref().map(|missed| missed.from));
     let began = began.or(outcome.acts.last().map(|act| act.start)).unwrap_or(0.0);
     let headline = Headline::of(outcome);
     let is_stalled = outcome.operations().is_some_and(|it| it.stalled_writes.is_some());
@@ -51,8 +56,8 @@ pub fn overview(report: &Report) -> Overview {
         },
         story: told(report),
         sentences: match (outage, &missed) {
-            (Some(outage), _) => {
-                vec![detection(report, impact.detected_after), escalation(report, outage)]
+            (Some(_), _) => {
+                vec![detection(report, impact.detected_after), escalation(report, &periods)]
             }
             (None, Some(missed)) => vec![
                 detection(
@@ -72,6 +77,7 @@ pub fn overview(report: &Report) -> Overview {
             (None, None) => vec!["Every journey met its objective.".to_owned()],
         }
         .into_iter()
+        .chain(other_failures(report, &impact))
         .chain(checks(report))
         .chain(beyond_journeys(report, began))
         .collect(),
@@ -162,7 +168,7 @@ fn figures(
         _ if impact.failed < impact.requests && share > 99.0 => "> 99".to_owned(),
         _ => format!("{share:.0}"),
     };
-    let failed = format!("Failed requests, {share} % of all");
+    let failed = format!("Failed requests, {share} % of the run's");
     let figures = [
         (name.as_str(), duration(length)),
         ("Time to detect", detected),
@@ -204,17 +210,23 @@ fn detection(report: &Report, after: Option<f64>) -> String {
     }
 }
 
-fn escalation(report: &Report, outage: Outage) -> String {
-    let total = report.outcome.phases.iter().find(|phase| phase.name == "total");
+fn escalation(report: &Report, periods: &[Period]) -> String {
     let every = report.scenario.every_journey();
-    match total.map(|phase| phase.start) {
-        None => format!("At no time did {every} fail for a full minute."),
-        Some(start) if start == outage.began => {
-            format!("From the start of the outage, {every} failed.")
-        }
-        Some(start) => {
-            let at = report.scenario.calendar.minute(start as f64);
-            format!("From {at}, {every} failed.")
-        }
-    }
+    let Some(total) = periods.iter().find(|period| period.severity == Severity::Total) else {
+        return format!("At no time did {every} fail for a full minute.");
+    };
+    let calendar = &report.scenario.calendar;
+    let from = calendar.time_and_day(total.start as f64);
+    let to = if total.has_ended { calendar.time(total.end as f64) } else { "the end".to_owned() };
+    format!("From {from} to {to}, {every} failed.")
+}
+
+/// Relates the failed requests of the whole run to those of its outages, if the two counts differ.
+pub fn other_failures(report: &Report, impact: &Impact) -> Option<String> {
+    let inside: u64 = report.outcome.outages().iter().map(|outage| outage.failed).sum();
+    let outages = if impact.outages > 1 { "an outage" } else { "the outage" };
+    (1..impact.failed).contains(&inside).then(|| {
+        let [all, inside, rest] = [impact.failed, inside, impact.failed - inside].map(thousands);
+        format!("Of the run's {all} failed requests, {inside} belong to {outages}, and {rest} failed at other times or in other journeys.")
+    })
 }

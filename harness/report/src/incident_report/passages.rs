@@ -1,14 +1,16 @@
 //! The story as each view tells it, for `verify --random`.
 
+use anstream::adapter::strip_str;
 use harness_explore::counterfactual::Explanation;
-use harness_explore::laws::views::Passage;
+use harness_explore::laws::views::{HTML, MARKDOWN, Passage, SCREEN, VERBOSE};
 use harness_explore::story::{Basis, step_line, story, summarize};
 use harness_scenario::{Outcome, Scenario};
 
 use super::{Analyses, Report, cause_links, opening, timeline_arrows};
 use crate::{headline, storyline, terminal};
 
-/// Renders the story for the screen, `--verbose`, and the three places in the HTML report.
+/// Renders the story for the screen, `--verbose`, and the three places in the HTML report. The
+/// last four passages are whole pages.
 pub fn passages(
     scenario: &Scenario,
     outcome: &Outcome,
@@ -21,7 +23,7 @@ pub fn passages(
         scenario,
         run,
         &storyline::lines(scenario, run, found),
-        headline::phases(outcome),
+        headline::periods(run),
     );
     let rows =
         String::from_iter(opening::opening(report).links.into_iter().map(|it| it.text + "\n"));
@@ -36,7 +38,21 @@ pub fn passages(
         let lines = steps.filter_map(|n| step_line(scenario, run, n, Basis::Observed));
         all.extend(lines.map(|it| passage("an arrow on the report's timeline", &it.text)));
     }
+    all.extend(pages(report));
     all
+}
+
+/// Renders the whole of each view, without the data that the HTML embeds.
+fn pages(report: &Report) -> [Passage; 4] {
+    let Report { scenario, outcome, .. } = report;
+    let html = report.html();
+    let pages = [
+        (SCREEN, terminal::run_screen(scenario, outcome)),
+        (VERBOSE, terminal::render_run(scenario, outcome)),
+        (MARKDOWN, report.markdown()),
+        (HTML, html.split("<script").next().unwrap_or_default().to_owned()),
+    ];
+    pages.map(|(view, text)| passage(view, &strip_str(&text).to_string()))
 }
 
 fn passage(view: &'static str, text: &str) -> Passage {

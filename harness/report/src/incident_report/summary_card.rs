@@ -140,7 +140,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
         add("objectives met again after", after(impact.mitigated_after, "not seen"));
     }
     let (failed, requests) = (thousands(impact.failed), thousands(impact.requests));
-    add("failed requests", format!("{failed} of {requests}"));
+    add("failed requests", format!("{failed} of {requests} in the whole run"));
     add("lost time, all journeys", duration(impact.lost));
     let journeys = report.outcome.journeys.len();
     add("blast radius", format!("{} of {journeys} journeys", impact.affected));

@@ -201,10 +201,10 @@ pub fn timeline(report: &Report) -> Timeline {
         (width > ACTIVITY_MIN).then_some(ActivitySpan { x: mark.x, y: mark.y, width, text })
     });
     let recorded = recorded_incident::recorded_moments(report);
-    let periods = super::impact::outage_periods(report);
+    let periods = outcome.periods(scenario);
     let phases = periods.iter().map(|phase| {
         let (x, end) = (axis.x(phase.start as f64), axis.x(phase.end as f64));
-        Band { name: phase.name.clone(), x: round(x), width: round(end - x) }
+        Band { name: super::impact::band_name(phase), x: round(x), width: round(end - x) }
     });
     Timeline {
         width: DRAWING_WIDTH,

@@ -16,9 +16,13 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     paragraph(&mut page, "", 0, &scenario.title);
     page = paint(Paint::HEAD, page.trim_end()) + "\n";
     let _ = writeln!(page, "{} · seed {}", escape::terminal(&outcome.scenario), outcome.seed);
-    let inputs = inputs(scenario, outcome);
+    let mut inputs = inputs(scenario, outcome);
     if inputs.iter().all(|(label, ..)| *label != SETTINGS) {
         let _ = writeln!(page, "{SETTINGS:10}defaults");
+    }
+    if !outcome.assumptions.is_empty() {
+        let text = outcome.assumptions.join(", ") + " (by the scenario's author)";
+        inputs.push(("assumed", Paint::WARN, text));
     }
     for (label, style, text) in inputs {
         paragraph(&mut page, &paint(style, &format!("{label:10}")), 10, &text);
@@ -26,7 +30,7 @@ pub(super) fn header(scenario: &Scenario, outcome: &Outcome) -> String {
     page
 }
 
-/// Returns the label, style and text of each changed or assumed input.
+/// Returns the label, style and text of each changed input and of the assumed versions.
 pub(super) fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<(&'static str, Style, String)> {
     let overrides =
         outcome.settings.non_defaults(scenario).filter(|(name, _)| *name != recipe::SETTING);
@@ -52,7 +56,6 @@ pub(super) fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<(&'static st
         (SETTINGS, Style::new(), set, ""),
         ("programs", Style::new(), programs.collect(), ""),
         ("then", Style::new(), changes.collect(), ""),
-        ("assumed", Paint::WARN, outcome.assumptions.clone(), " (by the scenario's author)"),
         ("versions", Paint::WARN, versions.collect(), " (assumed; override in [versions])"),
     ];
     let used = all.into_iter().filter(|(_, _, items, _)| !items.is_empty());

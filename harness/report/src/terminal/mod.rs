@@ -56,7 +56,7 @@ pub use text::{Paint, duration, p_value, thousands, wrap};
 pub(crate) use verdict::SPED_UP;
 pub use verdict::{causal_chain, severity_style};
 
-use crate::figures;
+use crate::{figures, headline};
 use harness_explore::story::{story as tell, summarize};
 use harness_scenario::{Outcome, Scenario};
 
@@ -103,9 +103,11 @@ fn services(outcome: &Outcome) -> String {
 }
 
 fn render(scenario: &Scenario, outcome: &Outcome, folds: bool) -> String {
+    let run = summarize(scenario, outcome);
     let parts = [
         header::header(scenario, outcome),
-        story::story(&tell(scenario, &summarize(scenario, outcome), None)),
+        screen::top_lines(scenario, &run, &headline::outages(scenario, &run)),
+        story::story(&tell(scenario, &run, None)),
         timeline::timeline(scenario, outcome, folds),
         phases::phases(scenario, outcome),
         sparkline::sparklines(scenario, outcome),

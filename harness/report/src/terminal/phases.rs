@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::text::{Paint, heading, paint, paragraph};
+use crate::phases::{self, Phase};
 use harness_scenario::outcome::{TimelineEntry, event_kind};
 use harness_scenario::{Outcome, Scenario};
 
@@ -30,17 +31,18 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
         has_inputs |= is_input;
         calendar.time(at) + if is_input { INPUT } else { "" }
     };
+    let starts = phases::starts(&outcome.periods(scenario));
     for phase in &scenario.phases {
-        let found = outcome.phases.iter().find(|found| found.name == phase.name);
-        let simulated = found.map(|found| found.start as f64).map(|start| {
+        let (what, kinds): (_, &[Phase]) = match phase.name.as_str() {
+            "partial" => ("a partial outage begins", &[Phase::Partial]),
+            "total" => ("a total outage begins", &[Phase::Total]),
+            _ => ("the outage ends", &[Phase::PartlyRecovered, Phase::Recovered]),
+        };
+        let found = starts.iter().find(|found| kinds.contains(&found.phase));
+        let simulated = found.map(|found| found.at as f64).map(|start| {
             let mut inputs = outcome.timeline.iter().filter(|entry| is_input(entry));
             time(start, inputs.any(|entry| (entry.at - start).abs() < NEAR_SECONDS))
         });
-        let what = match phase.name.as_str() {
-            "partial" => "a partial outage begins",
-            "total" => "a total outage begins",
-            _ => "the outage ends",
-        };
         let real = calendar.time(calendar.offset_of(phase.starts));
         row(&mut page, &real, simulated.as_deref(), what, &phase.source);
     }

@@ -20,6 +20,7 @@ pub use crate::action::kind::{ActionClass, ActionKind, Requirement};
 pub use crate::action::object::describe_object;
 pub use crate::action::placement::Placement;
 pub use crate::action::target::USERS_LOAD_BALANCER;
+pub use crate::recorded_incident::NamedCause;
 pub use crate::request::RunError;
 pub use crate::rule::RULE_VARIABLES;
 pub use crate::settings::given_programs;

@@ -2,7 +2,7 @@
 //!
 //! Phases are coarser: they last a minute or more, and they span the time between acts.
 
-use super::buckets::{Bucket, MINUTE, Table, WIDTH};
+use super::buckets::{Bucket, MINUTE, WIDTH};
 use super::phases::Phase;
 use super::severity::{self, Severity};
 use super::{ActSpan, Outcome};
@@ -12,7 +12,7 @@ impl Outcome {
     /// Returns the periods of partial and total outage, without breaks and without the time between acts.
     pub fn outage_periods(&self, scenario: &Scenario) -> Vec<Phase> {
         let journeys = &scenario.workload.journeys;
-        let table = Table::of_buckets(self.journeys.iter().map(|journey| &journey.buckets[..]));
+        let table = self.table();
         let mut periods: Vec<Phase> = Vec::new();
         let mut follows: Option<Severity> = None;
         for (start, severity) in severity::failing_buckets(&table, journeys) {

@@ -7,8 +7,10 @@ mod account;
 pub mod buckets;
 mod classification;
 mod component;
+mod course;
 pub mod digest_trace;
 mod downtime;
+mod edges;
 mod event;
 pub mod event_kind;
 mod failing;
@@ -41,7 +43,11 @@ pub use buckets::Sample;
 #[doc(hidden)]
 pub use classification::{Classification, DowntimeKind, DowntimeReason};
 pub use component::{ComponentState, Machine, StateChange};
+#[doc(hidden)]
+pub use course::Period;
 pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
+#[doc(hidden)]
+pub use edges::{Edge, Edges};
 pub use event::{
     ActSpan, Event, Evidence, FaultRecord, PoolState, StepOutcome, TimelineEntry, Violation,
     pod_service,
@@ -155,6 +161,10 @@ pub struct Outcome {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub classification: Option<Classification>,
+    /// The exact times of the outages. Earlier releases did not record them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Edges::is_empty")]
+    pub edges: Edges,
     /// The phases of the outage.
     pub phases: Vec<Phase>,
     /// The acts, in order.
@@ -228,12 +238,7 @@ impl Outcome {
         let table = buckets::Table::of(&scenario.workload.journeys, &record.samples);
         let severities = severity::severity_by_bucket(&table, &scenario.workload.journeys);
         let lost = record.violations.iter().any(|violation| violation.data_loss);
-        let lost = lost.then(|| if scenario.has_database() { "write or payment" } else { "write" });
-        let (journeys, every) = (&scenario.workload.journeys, scenario.every_journey());
-        let (severity, mut reasons) =
-            severity::judge(&table, journeys, &severities, lost, &every, &scenario.calendar);
-        let summaries = journeys::summaries(&table, journeys);
-        reasons.extend(journeys::too_sparse(journeys, &summaries, severity));
+        let journeys = &scenario.workload.journeys;
         let settings = request.settings.clone();
         let assumed = scenario.factors.iter().filter(|factor| factor.assumption);
         let mut outcome = Outcome {
@@ -246,19 +251,20 @@ impl Outcome {
             settings,
             until: request.until.clone(),
             stopped_at: request.goal.filter(|_| record.stopped),
-            severity,
-            reached: severity::first_reached(&table, journeys, &severities, lost.is_some()),
-            reasons,
+            severity: Severity::Ok,
+            reached: severity::first_reached(&table, journeys, &severities, lost),
+            reasons: Vec::new(),
             causal_chain: Vec::new(),
             digest: format!("{:032x}", record.digest),
             sim_seconds: record.sim_seconds,
             wall_seconds: 0.0,
-            journeys: summaries,
+            journeys: journeys::summaries(&table, journeys),
             failures: Vec::new(),
             services: Vec::new(),
             accounts: Vec::new(),
             states: None,
             classification: Some(Classification::default()),
+            edges: Edges::default(),
             phases: phases::phases(&severities),
             acts: record.acts,
             timeline: record.timeline,
@@ -276,8 +282,21 @@ impl Outcome {
             digest_trace: record.digest_trace,
             diverged: record.diverged,
         };
-        outcome.reasons.extend(outcome.failing_gaps(scenario));
+        outcome.set_edges(scenario, Edges::default());
         outcome
+    }
+
+    /// Sets the exact times of the outages, and judges the run. This replaces [`Outcome::reasons`].
+    #[doc(hidden)]
+    pub fn set_edges(&mut self, scenario: &Scenario, edges: Edges) {
+        let lost = self.violations.iter().any(|violation| violation.data_loss);
+        let lost = lost.then(|| if scenario.has_database() { "write or payment" } else { "write" });
+        let journeys = &scenario.workload.journeys;
+        let every = scenario.every_journey();
+        (self.severity, self.reasons) =
+            severity::judge(&self.table(), journeys, &edges, lost, &every, &scenario.calendar);
+        self.reasons.extend(self.caveats(scenario));
+        self.edges = edges;
     }
 
     /// Returns each downtime with its kind.

@@ -3,10 +3,11 @@
 //! The severity is that of the worst minute, so it says nothing about a longer failure of one journey.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::buckets::{Bucket, MINUTE, Table, WIDTH};
+use super::buckets::{Bucket, MINUTE, WIDTH};
 use super::failure::{Failure, FailureCount, FailurePlace, FailureReason, failure_totals};
 use super::periods::Mark;
 use super::severity::below_half;
@@ -59,6 +60,10 @@ pub struct OutagePeriod {
     /// The start of the failures that last until its end, if a bucket without any comes before them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed: Option<i64>,
+    /// Its times to the second, if they differ from the bucket boundaries `start` and `end`.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exact: Option<Range<i64>>,
     /// The states behind its failed requests, if the run recorded them.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,6 +89,12 @@ impl Outage {
 }
 
 impl OutagePeriod {
+    /// Returns the times that every view shows.
+    #[doc(hidden)]
+    pub fn times(&self) -> Range<i64> {
+        self.exact.clone().unwrap_or(self.start..self.end)
+    }
+
     /// Returns the start of the journey that was the last to fail.
     pub fn last_start(&self) -> i64 {
         self.journeys.iter().map(|journey| journey.start).max().unwrap_or(self.start)
@@ -109,9 +120,9 @@ impl OutagePeriod {
 
     /// Names the journeys and the times: `pay from 12:00:10 to the end`.
     pub fn describe(&self, calendar: &Calendar) -> String {
-        let end =
-            if self.has_ended { calendar.time(self.end as f64) } else { "the end".to_owned() };
-        let start = calendar.time_and_day(self.start as f64);
+        let Range { start, end } = self.times();
+        let end = if self.has_ended { calendar.time(end as f64) } else { "the end".to_owned() };
+        let start = calendar.time_and_day(start as f64);
         format!("{} from {start} to {end}", self.describe_journeys())
     }
 
@@ -136,7 +147,7 @@ impl Outcome {
     /// Returns the outages, the largest loss first. A journey fails while it is below 50 % for one of
     /// two minutes, as a critical one in a partial outage.
     pub fn outages(&self) -> Vec<OutagePeriod> {
-        let table = Table::of_buckets(self.journeys.iter().map(|journey| &journey.buckets[..]));
+        let table = self.table();
         let mut failing: Vec<FailingJourney> = Vec::new();
         for (journey, buckets) in self.journeys.iter().zip(&table.journeys) {
             let marks = below_half(&table.starts, buckets);
@@ -207,6 +218,7 @@ impl Outcome {
         let main = first_minutes.min_by_key(|total| std::cmp::Reverse(total.requests));
         let sum = Bucket::sum(during.clone());
         let start = journeys.iter().map(|one| one.start).min().unwrap_or_default();
+        let end = journeys.iter().map(|one| one.end).max().unwrap_or_default();
         let mut failed: BTreeMap<i64, u64> = BTreeMap::new();
         during.clone().for_each(|one| *failed.entry(one.start).or_default() += one.failed());
         let is_own = |it: &&Account| {
@@ -218,7 +230,8 @@ impl Outcome {
             first_failure: self.most_frequent(&journeys, start + WIDTH),
             main_failure: self.most_frequent(&journeys, i64::MAX),
             resumed: failed.iter().rfind(|(_, count)| **count == 0).map(|(at, _)| at + WIDTH),
-            end: journeys.iter().map(|one| one.end).max().unwrap_or_default(),
+            end,
+            exact: Some(self.edges.refine(start..end)).filter(|exact| *exact != (start..end)),
             has_ended: journeys.iter().all(is_over),
             requests: sum.requests,
             failed: sum.failed(),

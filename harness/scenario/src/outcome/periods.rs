@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::Edges;
 use super::buckets::{MINUTE, WIDTH};
 use crate::internal::lists::shorten;
 use crate::{Calendar, describe_duration};
@@ -53,22 +54,50 @@ fn stretches(starts: &[i64]) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-/// Describes the marked periods, each with its own duration and times. None if there is no period.
-pub(super) fn describe(starts: &[i64], marks: &[Mark], calendar: &Calendar) -> Option<String> {
-    let mut periods: Vec<String> = Vec::new();
+/// A marked period with its exact times.
+pub(super) struct Span {
+    pub times: Range<i64>,
+    /// The starts of its buckets that are breaks.
+    pub breaks: Vec<i64>,
+    /// Whether any request follows it.
+    pub has_ended: bool,
+}
+
+/// Returns the marked periods. Two become one if the first lasts until the second begins.
+pub(super) fn spans(starts: &[i64], marks: &[Mark], edges: &Edges) -> Vec<Span> {
+    let mut spans: Vec<Span> = Vec::new();
     for stretch in stretches(starts) {
         let buckets: Vec<usize> = stretch.collect();
         for period in buckets.split(|n| marks[*n] == Mark::Outside) {
             let (Some(first), Some(last)) = (period.first(), period.last()) else { continue };
-            let (start, end) = (starts[*first], starts[*last] + WIDTH);
-            let breaks = period.iter().filter(|n| marks[**n] == Mark::Break).count() as i64;
-            let lasted = describe_duration((end - start - breaks * WIDTH) as f64);
-            let (from, to) = (calendar.time_and_day(start as f64), calendar.time(end as f64));
-            periods.push(match breaks {
-                0 => format!("for {lasted} from {from} to {to}"),
-                _ => format!("with breaks, for {lasted} in all, between {from} and {to}"),
-            });
+            let breaks = period.iter().filter(|n| marks[**n] == Mark::Break);
+            let mut span = Span {
+                times: edges.refine(starts[*first]..starts[*last] + WIDTH),
+                breaks: breaks.map(|n| starts[*n]).collect(),
+                has_ended: last + 1 < starts.len(),
+            };
+            if let Some(earlier) = spans.pop_if(|earlier| earlier.times.end >= span.times.start) {
+                span.times = earlier.times.start..span.times.end.max(earlier.times.end);
+                span.breaks.splice(0..0, earlier.breaks);
+            }
+            spans.push(span);
         }
+    }
+    spans
+}
+
+/// Describes periods, each with its own duration and times. None if there is no period.
+pub(super) fn describe(spans: &[Span], calendar: &Calendar) -> Option<String> {
+    let mut periods: Vec<String> = Vec::new();
+    for Span { times, breaks, .. } in spans {
+        let seconds = times.end - times.start - breaks.len() as i64 * WIDTH;
+        let lasted = describe_duration(seconds as f64);
+        let from = calendar.time_and_day(times.start as f64);
+        let to = calendar.time(times.end as f64);
+        periods.push(match breaks.len() {
+            0 => format!("for {lasted} from {from} to {to}"),
+            _ => format!("with breaks, for {lasted} in all, between {from} and {to}"),
+        });
     }
     shorten(&mut periods, LISTED_MAX, |more| format!("in {more} later periods"));
     (!periods.is_empty()).then(|| periods.join(", and "))

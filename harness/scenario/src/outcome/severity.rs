@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Edges;
 use super::buckets::{Bucket, MINUTE, Table, WIDTH, missed_buckets};
 use super::periods::{self, Mark};
 use crate::{Calendar, Journey, Scenario, describe_duration};
@@ -108,17 +109,17 @@ pub(super) fn first_reached(
 pub(super) type BucketSeverity = (i64, Severity);
 
 /// The periods of each kind of failure, with a mark for every bucket.
-struct Failures {
+pub(super) struct Failures {
     /// All journeys through the mesh were below 5 % without a break.
-    total: Vec<Mark>,
+    pub total: Vec<Mark>,
     /// The same with breaks.
-    recurring: Vec<Mark>,
+    pub recurring: Vec<Mark>,
     /// A critical journey was below 50 %, with or without breaks.
-    critical: Vec<Mark>,
+    pub critical: Vec<Mark>,
 }
 
 impl Failures {
-    fn of(table: &Table, journeys: &[Journey]) -> Self {
+    pub fn of(table: &Table, journeys: &[Journey]) -> Self {
         let mark = |bad: &[Option<bool>], window| periods::mark(&table.starts, bad, window);
         let mut critical = vec![Mark::Outside; table.starts.len()];
         for (_, buckets) in journeys.iter().zip(&table.journeys).filter(|(one, _)| one.critical) {
@@ -205,7 +206,7 @@ impl Scenario {
 pub(super) fn judge(
     table: &Table,
     journeys: &[Journey],
-    severities: &[BucketSeverity],
+    edges: &Edges,
     lost: Option<&str>,
     every_journey: &str,
     calendar: &Calendar,
@@ -216,10 +217,11 @@ pub(super) fn judge(
         severity = Severity::DataLoss;
         reasons.push(format!("an acknowledged {what} was lost or executed twice"));
     }
-    severity = severities.iter().map(|(_, severity)| *severity).fold(severity, Severity::max);
-    let Failures { total, recurring, critical } = Failures::of(table, journeys);
+    let failures = Failures::of(table, journeys);
+    severity = (0..table.starts.len()).map(|n| failures.severity(n)).fold(severity, Severity::max);
+    let Failures { total, recurring, critical } = failures;
     let mut give = |what: &str, marks: &[Mark]| {
-        let when = periods::describe(&table.starts, marks, calendar);
+        let when = periods::describe(&periods::spans(&table.starts, marks, edges), calendar);
         reasons.extend(when.map(|when| format!("{what} {when}")));
     };
     let all_down = format!("{every_journey} below 5 %");
@@ -258,10 +260,16 @@ mod tests {
     fn judgement(samples: &[super::super::Sample], lost: bool) -> (Severity, Vec<String>) {
         let journeys = journeys();
         let table = Table::of(&journeys, samples);
-        let severities = severity_by_bucket(&table, &journeys);
         let calendar = Calendar::new("2017-10-27T14:10:00+01:00").expect("a calendar");
         let lost = lost.then_some("write");
-        judge(&table, &journeys, &severities, lost, "every journey through the mesh", &calendar)
+        judge(
+            &table,
+            &journeys,
+            &Edges::default(),
+            lost,
+            "every journey through the mesh",
+            &calendar,
+        )
     }
 
     fn judged(samples: &[super::super::Sample], lost: bool) -> Severity {

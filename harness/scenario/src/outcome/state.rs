@@ -138,7 +138,7 @@ state_kinds! {
     PolicyDrops         "network-policy"       Harm     "a NetworkPolicy drops the packets to {}";
     StaleEndpoints      "stale-endpoints"      Harm     "the {} Endpoints still list deleted pods";
     StaleRoutes         "stale-routes"         Harm     "requests still go to {} pods that have stopped";
-    NullEndpoints       "null"                 Harm     "the empty {} Endpoints are served as null";
+    NullEndpoints       "null"                 Harm     "Kubernetes lists the empty {} Endpoints as null, not []";
     ProxyWithoutRoutes  "mesh.namer.failed"    Harm     "new {} proxies have no routes";
     ProxyFrozen         "mesh.namer.frozen"    Harm     "{} proxies stop updating their routes";
     RoutesFrozen        "routes.frozen"        Harm     "{} stops receiving route updates";
@@ -152,9 +152,11 @@ state_kinds! {
     NoWrites            "no-writes"            Harm     "no {} write reaches etcd";
     ApiserverOverloaded "apiserver.overloaded" Harm     "the apiserver on {} is overloaded";
     WebhookFailing      "apiserver.webhook-failing" Harm     "calls to webhook {} fail";
-    StreamLimit         "stream-limit"         Change   "{} sends its clients a stream limit";
+    StreamLimit         "stream-limit"         Change   "this {} version exposes a gRPC bug";
     ClientHung          "etcd-client.quota.lost" Harm     "an apiserver's etcd client for {} hangs";
     ClientGaveUp        "etcd-client.endpoints.exhausted" Harm     "the etcd client for {} runs out of endpoints to try";
+    DeadConnection      "dead-connection"      Harm     "clients without keepalive stay on their dead connections to {}";
+    TcpTimeout          "tcp-timeout"          Recovery "TCP gives up on the connections to {}, and the clients reconnect";
     NodeAdded           "node.added"           Recovery "the autoscaler adds {}";
     LeaderElected       "leader-elected"       Recovery "{} gets a new leader";
     NodeLost            "node.lost"            Recovery "{} is marked lost";

@@ -67,7 +67,7 @@ pub(super) const UNQUOTED: [&str; 18] = [
 /// The parts of the keys of sizes. In a size, `M` is a million and `m` a thousandth.
 const SIZES: [&str; 4] = ["memory", "leak", "size", "quota"];
 /// The tables whose keys are names of components or factors, and whose values are levels.
-const LEVEL_TABLES: [&str; 2] = ["versions", "forbid"];
+const LEVEL_TABLES: [&str; 3] = ["versions", "forbid", "factors"];
 /// The keys whose values real programs read.
 const OF_PROGRAMS: [&str; 6] = ["command", "undo", "file", "user", "points", "function"];
 

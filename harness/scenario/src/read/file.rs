@@ -127,6 +127,9 @@ tables! {
         /// Quantities that can differ between runs.
         #[serde(default)]
         pub number: Vec<Number>,
+        /// The root causes that the author names.
+        #[serde(default)]
+        pub cause: Vec<super::causes::Cause>,
         /// The stages of the recorded incident.
         #[serde(default)]
         pub phase: Vec<Phase>,

@@ -9,6 +9,7 @@
 mod action;
 mod acts;
 mod arguments;
+mod causes;
 mod cel_comments;
 mod client;
 mod commands;

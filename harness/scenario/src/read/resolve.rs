@@ -119,6 +119,11 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         parameters: file.parameters.clone(),
         acts,
         factors,
+        causes: file
+            .cause
+            .iter()
+            .map(|written| super::causes::cause(written, &file.factor))
+            .collect::<Result<_, _>>()?,
         phases: phases(file, &calendar)?,
         references: references(file, &calendar)?,
         rare_event: file

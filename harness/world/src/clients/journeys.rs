@@ -13,7 +13,7 @@ use super::client_history::ClientHistory;
 use super::session::{Failure, Policy, Session};
 use crate::base::wording::info_with_detail;
 use crate::record::samples::Samples;
-use crate::record::telemetry::Located;
+use crate::record::telemetry::{self, Located};
 use harness_checkers::durability::StoredValue;
 use harness_checkers::linearizability::kv::Keys;
 use harness_scenario::outcome::{self, FailureReason};
@@ -56,6 +56,12 @@ pub(crate) async fn run_with(
         async move {
             let began = Instant::now();
             let result = timeout(request_timeout, send(&session, &history, &name, entry, n)).await;
+            if session.relies_on_tcp() {
+                let waited = began.elapsed();
+                let silent = session.connected_endpoint().filter(|_| waited >= request_timeout);
+                let member = silent.map(|index| format!("etcd-{}", index + 1));
+                telemetry::silent_member(&name, member, waited.as_secs_f64());
+            }
             let failure =
                 result.unwrap_or_else(|_| Err(Failure::Unknown("no answer".to_owned()))).err()?;
             let (why, detail) = match &failure {

@@ -102,6 +102,18 @@ impl Session {
         self.client.lock().clone()
     }
 
+    /// Whether only TCP can get the session off a connection that does not answer.
+    pub(crate) fn relies_on_tcp(&self) -> bool {
+        self.policy.keeps_client && self.policy.pings.is_none()
+    }
+
+    /// Returns the index of the endpoint whose connection carries the calls.
+    pub(crate) fn connected_endpoint(&self) -> Option<usize> {
+        let pools = self.client().1.pools();
+        let pool = pools.iter().find(|pool| pool.pinned && pool.connected)?;
+        self.endpoints.iter().position(|endpoint| *endpoint == pool.endpoint)
+    }
+
     /// Replaces the client `number`, unless it has been replaced already.
     pub fn replace_client(&self, number: u64) {
         let mut client = self.client.lock();

@@ -1,6 +1,7 @@
 //! What a run observes. Nothing here sends a packet, logs an event or draws a number.
 
 pub mod causal_chain;
+mod edges;
 pub mod injected_faults;
 pub mod leaders;
 pub mod quota_pools;

@@ -31,10 +31,12 @@ use harness_scenario::outcome::{ActSpan, DowntimeKind, StepOutcome};
 use harness_sim::World;
 use tokio::time::Instant;
 
+pub(crate) use figures::{
+    Figures, Load, Miss, PodRecord, Timing, Visit, containers, request_ended, unanswered,
+};
 pub use figures::{Live, journey, service};
-pub(crate) use figures::{Load, Miss, PodRecord, Visit, containers, request_ended, unanswered};
 pub(super) use figures::{bucket, is_during};
-pub(crate) use notes::{Note, SAMPLE_GAP, cpu_wait, note};
+pub(crate) use notes::{Note, SAMPLE_GAP, cpu_wait, note, silent_member};
 pub(crate) use paused::{paused, visit_paused};
 #[cfg(test)]
 pub(crate) use programs::ProgramWrite;

@@ -11,9 +11,9 @@ use std::fmt::Write as _;
 use markup::{heading, section, table};
 
 use super::{Report, health, impact, lessons_learned, overview, recorded_incident, summary_card};
-use crate::headline::Headline;
+use crate::headline::{self, Headline};
 use crate::terminal::duration;
-use harness_explore::story::{clause, fault_duration};
+use harness_explore::story::{clause, fault_duration, summarize};
 use harness_explore::sweep::RecoveryMap;
 use harness_scenario::FaultAction;
 use harness_scenario::outcome::TimelineEntry;
@@ -38,6 +38,20 @@ pub fn markdown(report: &Report, maps: &[RecoveryMap]) -> String {
     };
     for sentence in overview::checks(report) {
         let _ = writeln!(page, "{}\n", markup::line(&sentence));
+    }
+    let run = summarize(scenario, outcome);
+    let outages = headline::outages(scenario, &run);
+    if !outages.is_empty() {
+        let _ = writeln!(page, "Outage: {}.\n", markup::line(&outages.join("; ")));
+    }
+    let causes = headline::causes(scenario, &run);
+    if !causes.is_empty() {
+        heading(&mut page, "Named causes");
+        let _ = writeln!(page, "These {}.\n", headline::CAUSES_NOTE);
+        markup::list(
+            &mut page,
+            causes.iter().map(|cause| format!("{}: {}", cause.title, cause.text)),
+        );
     }
     let story = overview::told(report).into_iter();
     section(&mut page, "Story", story.map(|(basis, text)| format!("{text} ({basis})")));
@@ -135,7 +149,8 @@ fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
         let _ = writeln!(page, "Over other seeds:\n");
         table(page, &["", ""], card.probabilities.iter().map(pair));
     }
-    section(page, "Outages", card.outages.iter().cloned());
+    let others = overview::other_failures(report, &impact::impact(report));
+    section(page, "Outages", card.outages.iter().cloned().chain(others));
     section(page, "Failed requests", card.failures.iter().cloned());
     if !card.services.is_empty() {
         heading(page, "Services");

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::super::impact::outage_periods;
+use super::super::impact::band_name;
 use super::Report;
 use super::clock::ReplayClock;
 use super::track::{Health, Track};
-use harness_scenario::outcome::{FaultRecord, Phase, StepOutcome};
+use harness_scenario::outcome::{FaultRecord, Period, Severity, StepOutcome};
 use harness_scenario::{Action, FaultAction, Outcome, Scenario};
 
 /// The narrowest slider in pixels, for which labels do not overlap.
@@ -148,22 +148,22 @@ fn random_faults(scenario: &Scenario, outcome: &Outcome) -> Vec<Occurrence> {
 
 /// Returns the periods of outages.
 pub fn phase_bands(report: &Report, clock: &ReplayClock) -> Vec<Band> {
-    let band = |phase: &Phase| {
+    let band = |phase: &Period| {
         let (from, to) = (clock.percent(phase.start as f64), clock.percent(phase.end as f64));
-        Band { name: phase.name.clone(), percent: from, width: to - from }
+        Band { name: band_name(phase), percent: from, width: to - from }
     };
-    outage_periods(report).iter().map(band).collect()
+    report.outcome.periods(report.scenario).iter().map(band).collect()
 }
 
 /// Returns the phase at each time.
 pub fn phase_track(report: &Report, clock: &ReplayClock) -> Track {
     let mut track = Track::default();
     track.push(0.0, Health::Ok, "no outage");
-    let periods = outage_periods(report);
+    let periods = report.outcome.periods(report.scenario);
     for (n, period) in periods.iter().enumerate() {
-        let (health, text) = match period.name.as_str() {
-            "total" => (Health::Down, "total outage"),
-            "partial" => (Health::Degraded, "partial outage"),
+        let (health, text) = match period.severity {
+            Severity::Total => (Health::Down, "total outage"),
+            Severity::Partial => (Health::Degraded, "partial outage"),
             _ => (Health::Degraded, "outage"),
         };
         track.push(clock.second(period.start as f64), health, text);

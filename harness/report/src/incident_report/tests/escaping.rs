@@ -70,6 +70,7 @@ fn render<T>(text: &str, writer: impl FnOnce(&Report) -> T) -> T {
     texts.extend(scenario.acts.iter_mut().map(|act| &mut act.doc));
     texts.extend(scenario.workload.journeys.iter_mut().map(|journey| &mut journey.doc));
     texts.extend(scenario.phases.iter_mut().map(|phase| &mut phase.source));
+    texts.extend(scenario.causes.iter_mut().flat_map(|cause| [&mut cause.title, &mut cause.text]));
     texts.extend(scenario.rare_event.iter_mut().map(|event| &mut event.doc));
     texts.extend(scenario.references.iter_mut().flat_map(|one| [&mut one.text, &mut one.source]));
     texts.extend(outcome.timeline.iter_mut().flat_map(|entry| &mut entry.because));

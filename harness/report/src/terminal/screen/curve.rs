@@ -7,9 +7,9 @@ use crate::success_series::{self, Series};
 use crate::terminal::sparkline::BLOCKS;
 use crate::terminal::text::{Paint, paint, paragraph, thousands};
 use crate::terminal::width;
-use crate::{stand_in, storyline};
+use crate::{phases, stand_in, storyline};
 use harness_explore::runs::RunSummary;
-use harness_scenario::outcome::Phase;
+use harness_scenario::outcome::Period;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::{Scenario, escape};
 
@@ -51,9 +51,9 @@ impl Curve {
     }
 
     /// Labels the starts of the phases, and then other columns where there is room.
-    fn axis(&self, scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
+    fn axis(&self, scenario: &Scenario, run: &RunSummary, periods: &[Period]) -> String {
         let mut axis = vec![' '; self.columns.len() + 1];
-        let starts = phases.iter().skip(1).map(|it| it.start);
+        let starts = phases::starts(periods).into_iter().map(|start| start.at);
         for at in starts.chain(self.columns.iter().step_by(6).flatten().map(|it| it.start)) {
             let Some(column) = self.column_at(at) else { continue };
             let label =
@@ -72,25 +72,25 @@ impl Curve {
         String::from_iter(axis)
     }
 
-    /// Renders the curves with their failed requests. Empty if the run has no requests.
-    pub fn render(&self, scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
+    /// Renders the curves with the failed requests of the whole run. Empty if the run has no requests.
+    pub fn render(&self, scenario: &Scenario, run: &RunSummary, periods: &[Period]) -> String {
         if self.columns.is_empty() {
             return String::new();
         }
         let width = self.name_width;
-        let axis = self.axis(scenario, run, phases);
+        let axis = self.axis(scenario, run, periods);
         let gap = " ".repeat(axis.chars().count() + 1 - self.columns.len());
         let mut page = paint(Paint::DIM, &format!("  {:width$}  {axis} failed", "success")) + "\n";
+        let mut stand_in = stand_in::describe(&run.timeline);
         for series in &self.series {
             let cells = String::from_iter(self.columns.iter().map(|it| cell(series, it.as_ref())));
             let name = escape::terminal(&series.name);
-            let shown =
-                Bucket::sum(series.buckets.iter().filter(|it| self.column_at(it.start).is_some()));
-            let [failed, all] = [shown.failed(), shown.requests].map(thousands);
+            let sum = Bucket::sum(&series.buckets);
+            let [failed, all] = [sum.failed(), sum.requests].map(thousands);
             let _ = writeln!(page, "  {name:width$}  {cells}{gap}{failed} of {all}");
-        }
-        if let Some(text) = stand_in::describe(&run.timeline) {
-            paragraph(&mut page, &" ".repeat(width + 4), width + 4, &text);
+            if let Some(text) = stand_in.take_if(|_| series.has_card_payments) {
+                paragraph(&mut page, &format!("  {:width$}  └ ", ""), width + 6, &text);
+            }
         }
         page
     }

@@ -14,7 +14,7 @@ use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
 use harness_scenario::internal::lists::{distinct, group_by, shorten};
 use harness_scenario::outcome::{Severity, StepResult, Violation, command};
-use harness_scenario::{Scenario, escape};
+use harness_scenario::{Scenario, escape, known_names};
 
 /// The number of table rows.
 const CHANGES_MAX: usize = 12;
@@ -36,7 +36,7 @@ pub fn explanation_screen(
     };
     let mut story = overview(scenario, run, &storyline::lines(scenario, run, Some(found)), &[]);
     story.pop();
-    let changes = table(&storyline::changes(found)) + &other_changes(found);
+    let changes = table(&storyline::changes(found)) + &other_changes(scenario, run, found);
     for block in [changes, story, remarks(scenario, run, found)] {
         if !block.is_empty() {
             page += &(block + "\n");
@@ -108,7 +108,7 @@ pub(super) fn table(rows: &[[String; 4]]) -> String {
 }
 
 /// Lists the tested changes that are neither in the table nor among the remarks.
-fn other_changes(found: &Explanation) -> String {
+fn other_changes(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String {
     let mut page = String::new();
     let Some(all) = found.attribution() else { return page };
     let shown = Vec::from_iter(all.changes.iter().flat_map(|it| &it.set).chain(&all.undecided));
@@ -119,15 +119,33 @@ fn other_changes(found: &Explanation) -> String {
         it.rare_event_differs || (it.role == Role::Unchanged && !found.is_cause(it))
     });
     for (label, changes) in [("also helps", helpful), ("no help", useless)] {
-        let settings = Vec::from_iter(changes.iter().map(|it| it.setting()));
-        listed(&mut page, label, Paint::DIM, &[settings.join(", ")]);
+        let texts = Vec::from_iter(changes.iter().map(|change| describe(scenario, run, change)));
+        listed(&mut page, label, Paint::DIM, &texts);
     }
+    let in_table = found.changes().filter(|change| shown.contains(&&change.setting()));
+    let docs = in_table
+        .filter_map(|change| Some(format!("{}: {}", change.factor, factor_doc(scenario, change)?)));
+    listed(&mut page, "factors", Paint::DIM, &distinct(docs));
     listed(&mut page, "undecided", Paint::WARN, storyline::undecided(found).as_slice());
     if all.changes.iter().any(|it| it.directed) {
         let text = "race=directed forces the race, so chance does not explain those rows";
         listed(&mut page, "note", Paint::DIM, &[text.to_owned()]);
     }
     page
+}
+
+/// Describes a change, and the factor if its name is all that the description has.
+fn describe(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> String {
+    let text = describe_change(scenario, run, change);
+    factor_doc(scenario, change).map_or(text.clone(), |doc| format!("{text}: {doc}"))
+}
+
+/// Returns the description of a changed factor that neither switches a step nor is a version.
+fn factor_doc<'s>(scenario: &'s Scenario, change: &ButFor) -> Option<&'s str> {
+    let factor = scenario.factors.iter().find(|factor| factor.name == change.factor)?;
+    let is_plain = scenario.steps().any(|step| step.is_switched_by(&factor.name))
+        || known_names::components(scenario.world).any(|name| name == factor.name);
+    (!is_plain && !factor.doc.is_empty()).then_some(&factor.doc)
 }
 
 fn is_worse(found: &Explanation, change: &ButFor) -> bool {
@@ -166,7 +184,7 @@ fn remarks(scenario: &Scenario, run: &RunSummary, found: &Explanation) -> String
     }
     let worse = found.changes().filter(|it| is_worse(found, it)).map(|it| {
         let harm = if it.severity > found.severity { it.severity.noun() } else { "more lost time" };
-        format!("{harm} {}", describe_change(scenario, run, it))
+        format!("{harm} {}", describe(scenario, run, it))
     });
     add("worse", Paint::WARN, worse.collect());
 

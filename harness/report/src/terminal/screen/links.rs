@@ -9,6 +9,8 @@ use harness_explore::story::{Basis, LineKind};
 
 /// The end of a loop's first line.
 const LOOP_START: &str = " ◄─┐ loop";
+/// One level of indentation, with and without a further effect of the same cause below.
+const STEM: [&str; 2] = ["│  ", "   "];
 
 /// One printed line.
 struct Printed {
@@ -32,9 +34,22 @@ fn joint(row: &Row, next: &Row, after: &[Item]) -> Option<&'static str> {
         return Some("; ");
     }
     // An arrow below the line continues from its end, so `row` must have no other effect there.
-    let mut depths = after.iter().filter_map(as_row).map(|it| it.line.depth);
-    let has_sibling = depths.find(|it| *it <= next.line.depth) == Some(next.line.depth);
-    (next.line.depth > row.line.depth && !has_sibling).then_some(" → ")
+    (next.line.depth > row.line.depth && !has_sibling(next.line.depth, after)).then_some(" → ")
+}
+
+/// Whether the cause of a row at `depth` has another effect among the rows `after` it.
+fn has_sibling(depth: usize, after: &[Item]) -> bool {
+    let mut depths = after.iter().filter_map(as_row).map(|row| row.line.depth);
+    depths.find(|other| *other <= depth) == Some(depth)
+}
+
+/// Draws the lines that connect a row to its cause. `last` has the two forms of its own level.
+fn branches(depth: usize, after: &[Item], last: [&str; 2]) -> String {
+    let levels = (1..=depth).map(|level| {
+        let forms = if level == depth { last } else { STEM };
+        forms[usize::from(!has_sibling(level, after))]
+    });
+    levels.collect()
 }
 
 fn as_row(item: &Item) -> Option<&Row> {
@@ -88,10 +103,8 @@ pub(super) fn render(mut items: Vec<Item>) -> String {
                 continue;
             }
         };
-        let lead = match line.depth {
-            0 => String::new(),
-            depth => format!("{}→ ", "  ".repeat(depth - 1)),
-        };
+        let lead = branches(line.depth, &items[n + 1..], ["├→ ", "└→ "]);
+        let hanging = branches(line.depth, &items[n + 1..], STEM);
         let check = match line.basis {
             Basis::Tested => paint(Paint::GOOD, "✓"),
             _ => " ".repeat(usize::from(has_tests)),
@@ -108,7 +121,7 @@ pub(super) fn render(mut items: Vec<Item>) -> String {
         });
         lines.extend(parts.map(|part| Printed {
             margin: " ".repeat(margin_width),
-            text: format!("{:indent$}{part}", ""),
+            text: format!("{hanging}{part}"),
             feedback: None,
         }));
     }

@@ -14,21 +14,23 @@ pub use explanation::explanation_screen;
 
 use std::fmt::Write as _;
 
-use super::text::{Paint, paint, paragraph, wrap};
+use super::text::{Paint, counted, paint, paragraph, wrap};
 use super::verdict::{self, listed};
 use super::{header, real_programs, width};
 use crate::headline::{self, Headline};
-use crate::story_rows::{self, Item};
+use crate::story_rows::{self, Item, Timeline};
 use crate::{figures, storyline};
 use curve::Curve;
 use harness_explore::runs::{RunSummary, conditioned_seeds};
 use harness_explore::story::{Line, LineKind, summarize};
 use harness_scenario::internal::lists::distinct;
-use harness_scenario::outcome::{Phase, Severity, command};
+use harness_scenario::outcome::{Period, Severity, command};
 use harness_scenario::{BUILT_IN, Outcome, Scenario, escape};
 
 /// The number of downtimes, and of violations per checker. The rest are only counted.
 const REPEATS_MAX: usize = 3;
+/// The widest column for the titles of causes.
+const TITLE_MAX: usize = 24;
 
 /// Renders the summary of a run.
 pub fn run_screen(scenario: &Scenario, outcome: &Outcome) -> String {
@@ -48,9 +50,8 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     let used = title.lines().next_back().unwrap_or_default().chars().count();
     title += &if used + seed.len() > width() { format!("\nseed {}", outcome.seed) } else { seed };
     let mut page = paint(Paint::DIM, &title) + "\n";
-    let phases = headline::phases(outcome);
-    page += &top_lines(scenario, &run, phases);
-    page += &overview(scenario, &run, &lines, phases);
+    page += &top_lines(scenario, &run, &headline::summary(scenario, &run));
+    page += &overview(scenario, &run, &lines, headline::periods(&run));
     page += &real_programs::log_tails(scenario, outcome);
 
     let first = headline::reasons(outcome).into_iter();
@@ -66,52 +67,63 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     for (label, style, text) in header::inputs(scenario, outcome) {
         listed(&mut page, label, style, &[text]);
     }
-    if let Some(legend) = story_rows::legend(&lines) {
-        listed(&mut page, "letters", Paint::DIM, &[legend.to_owned()]);
-    }
     let next = escape::terminal(&next_command(scenario, outcome));
     let _ = writeln!(page, "  {}{next}", paint(Paint::HEAD, &format!("{:12}", "next")));
     if let Some(arguments) = shorter_explanation(scenario, outcome) {
         let _ = writeln!(page, "{:14}in a checkout: cargo run -- {arguments}", "");
     }
-    listed(
-        &mut page,
-        "more",
-        Paint::DIM,
-        &["--verbose prints the timeline and metrics".to_owned()],
-    );
+    let more = match outcome.assumptions.len() {
+        0 => "--verbose prints the timeline and metrics".to_owned(),
+        count => format!(
+            "--verbose prints the timeline, metrics and {}",
+            counted(count, "assumed setting")
+        ),
+    };
+    listed(&mut page, "more", Paint::DIM, &[more]);
     page
 }
 
-/// Renders the headline. Its severity holds for the whole period that follows it.
-fn top_lines(scenario: &Scenario, run: &RunSummary, phases: &[Phase]) -> String {
-    let headline = Headline::of_summary(run);
-    let is_mixed = run.severity == Severity::Total && phases.iter().any(|it| it.name == "partial");
-    let title = if is_mixed { "outage" } else { headline.title() }.to_uppercase() + "  ";
-    let mut lines = headline::outages(scenario, run, phases);
-    if lines.is_empty() || !run.violations.is_empty() {
-        lines.extend(headline::losses(scenario, run));
-    }
+/// Renders the headline with these lines, and the causes that the author names.
+pub(super) fn top_lines(scenario: &Scenario, run: &RunSummary, lines: &[String]) -> String {
+    let title = headline::title(run).to_uppercase() + "  ";
     let mut page = String::new();
-    let mut first = paint(verdict::headline_style(headline), &title);
+    let mut first = paint(verdict::headline_style(Headline::of_summary(run)), &title);
     for line in lines {
-        paragraph(&mut page, &first, title.len(), &line);
+        paragraph(&mut page, &first, title.len(), line);
         first = " ".repeat(title.len());
     }
+    let causes = headline::causes(scenario, run);
+    let Some(widest) = causes.iter().map(|cause| cause.title.chars().count()).max() else {
+        return page;
+    };
+    let label = "ROOT CAUSES ";
+    paragraph(&mut page, &paint(Paint::HEAD, label), label.len(), headline::CAUSES_NOTE);
+    for cause in causes {
+        if widest > TITLE_MAX {
+            paragraph(&mut page, "  ", 4, &format!("{}: {}", cause.title, cause.text));
+        } else {
+            let title = format!("  {:widest$}  ", escape::terminal(&cause.title));
+            paragraph(&mut page, &paint(Paint::WARN, &title), widest + 4, &cause.text);
+        }
+    }
     page
 }
 
-/// Renders the curve and the timeline, followed by an empty line.
+/// Renders the curve, the legend and the timeline, followed by an empty line.
 pub(crate) fn overview(
     scenario: &Scenario,
     run: &RunSummary,
     lines: &[Line],
-    phases: &[Phase],
+    periods: &[Period],
 ) -> String {
-    let mut items = story_rows::timeline(scenario, run, lines, phases);
+    let Timeline { legend, mut items } = story_rows::timeline(scenario, run, lines, periods);
     // The `violations` lines have the full text.
     items.retain(|it| !matches!(it, Item::Row(row) if row.line.kind == LineKind::Violation));
-    Curve::of(scenario, run).render(scenario, run, phases) + &links::render(items) + "\n"
+    let mut page = Curve::of(scenario, run).render(scenario, run, periods);
+    for line in wrap(&legend, width() - 2) {
+        let _ = writeln!(page, "  {}", paint(Paint::DIM, &line));
+    }
+    page + &links::render(items) + "\n"
 }
 
 /// Lists what the scenario sets, and a reader could take for a result.

@@ -43,10 +43,10 @@ fn plain(page: &str) -> String {
 }
 
 fn top(outcome: &Outcome, lines: &[Line]) -> String {
-    let scenario = fixtures::request().scenario;
+    let scenario = Scenario { causes: Vec::new(), ..(*fixtures::request().scenario).clone() };
     let run = summarize(&scenario, outcome);
-    let phases = headline::phases(outcome);
-    plain(&(top_lines(&scenario, &run, phases) + &overview(&scenario, &run, lines, phases)))
+    let top = top_lines(&scenario, &run, &headline::summary(&scenario, &run));
+    plain(&(top + &overview(&scenario, &run, lines, headline::periods(&run))))
 }
 
 fn screen(outcome: &Outcome) -> String {
@@ -72,13 +72,14 @@ fn overview_has_a_headline_a_curve_phases_and_a_bracket_per_loop() {
 TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min)
   success                  ╷14:11:20   failed
   current-payment  ████████▁▁▁▁▁▁████  60 of 180
-  14:10:10   a surge begins
-  14:11:14 ✓ → web retries     ◄─┐ loop
-  14:11:15     → web is killed   │
-  14:11:19 ✓   → db is full    ──┘
+  journey: one kind of request · [A] labels a cause · (from A): caused by A · (with A): also by A
+  14:10:10   [A] a surge begins
+  14:11:14 ✓ └→ web retries      ◄─┐ loop
+  14:11:15      ├→ web is killed   │
+  14:11:19 ✓    └→ db is full    ──┘
 TOTAL OUTAGE
-  14:11:20 ✓ → api retries   ◄─┐ loop
-  14:11:21 ✓   → dns is full ──┘
+  14:11:20 ✓ api retries (from A) ◄─┐ loop
+  14:11:21 ✓ └→ dns is full       ──┘
   14:12:10   the surge ends
 RECOVERED
   14:12:50   a clock jumps
@@ -98,7 +99,11 @@ fn distant_cause_gets_a_letter_and_an_unlinked_step_no_mark() {
     let page = top(&outcome(&[(0, 60)], 20..30), &lines);
     let expected = "[A] a quota\n  14:10:10  a delay\n  14:10:20  a deletion → no pod (with A)\n";
     assert!(page.contains(expected), "{page}");
-    assert!(story_rows::legend(&lines).is_some() && story_rows::legend(&lines[..3]).is_none());
+    assert!(page.find("[A] labels a cause") < page.find("[A] a quota"), "{page}");
+    assert!(
+        page.contains("labels")
+            && !top(&outcome(&[(0, 60)], 20..30), &lines[..3]).contains("labels")
+    );
 }
 
 #[test]
@@ -111,10 +116,34 @@ fn cause_that_follows_its_state_is_marked_as_later() {
 
 #[test]
 fn recovery_is_partial_while_a_journey_still_fails() {
-    let phases = outcome(&[(0, 300)], 60..140).phases;
+    let failing = |name: &'static str, until: i32| {
+        (0..300).map(move |at| Sample {
+            journey: name.into(),
+            at: at.into(),
+            ok: !(60..until).contains(&at),
+        })
+    };
+    let samples = failing("current-payment", 140).chain(failing("app-feed", 260)).collect();
+    let acts = outcome(&[(0, 300)], 0..0).acts;
+    let record = RunRecord { samples, acts, ..RunRecord::default() };
+    let page = top(&Outcome::of(&fixtures::request(), record), &[]);
+    let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20\n";
+    assert!(page.starts_with(headline), "{page}");
+    assert!(page.contains("TOTAL OUTAGE\nPARTLY RECOVERED\nRECOVERED\n"), "{page}");
+}
+
+#[test]
+fn named_causes_are_listed_only_if_the_run_has_them_and_fails() {
     let scenario = fixtures::request().scenario;
-    let run = summarize(&scenario, &outcome(&[(0, 300)], 60..260));
-    assert!(overview(&scenario, &run, &[], &phases).contains("PARTLY RECOVERED"));
+    let mut failed = outcome(&[(0, 180)], 80..140);
+    let titles = ["ROOT CAUSES", "gRPC client bug", "incompatibility", "human error"];
+    let listed = |outcome: &Outcome| titles.map(|title| screen(outcome).contains(title));
+    assert_eq!(listed(&failed), [true, true, true, false], "the mesh was not restarted");
+    let factor = Some("mesh-restart".to_owned());
+    failed.steps = vec![StepOutcome { factor, taken: true, ..StepOutcome::default() }];
+    failed.settings.set(&scenario, "kubernetes=1.5").expect("a level");
+    assert_eq!(listed(&failed), [true, true, false, true]);
+    assert_eq!(listed(&outcome(&[(0, 180)], 0..0)), [false; 4]);
 }
 
 #[test]
@@ -167,7 +196,7 @@ fn lines_for_scripts_equal_those_of_the_verdict() {
     for outcome in [fixtures::outcome(&request), outcome(&[(0, 60)], 0..0), outcome(&[], 0..0)] {
         let (page, verdict) =
             (screen(&outcome), plain(&verdict::verdict(&request.scenario, &outcome)));
-        assert!(page.lines().count() <= 30, "{page}");
+        assert!(page.lines().count() <= 30 + request.scenario.causes.len(), "{page}");
         for label in [outcome.severity.name(), "digest", "replay"] {
             let is_own = |line: &&str| line.starts_with(&format!("  {label} "));
             let expected = verdict.lines().find(is_own).expect(label);

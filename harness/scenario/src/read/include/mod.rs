@@ -111,8 +111,24 @@ impl Sources {
         if order::sort_by_time(document, &file, self) {
             file = document.filled(parameters)?.read()?;
         }
+        self.drop_stale_causes(document, &mut file);
         rule::append_to_steps(&mut file)?;
         Ok(file)
+    }
+
+    /// Removes the included causes that name a factor or a level which the variant has removed.
+    fn drop_stale_causes(&self, document: &mut Document<'_>, file: &mut File) {
+        let list = document.root.get_mut().get_mut("cause").map(Spanned::get_mut);
+        let Some(toml::de::DeValue::Array(list)) = list else { return };
+        let mut entries = list.to_vec();
+        for n in (0..file.cause.len()).rev() {
+            let checked = super::causes::cause(&file.cause[n], &file.factor);
+            if checked.is_err_and(|problem| self.is_included(&problem.span)) {
+                entries.remove(n);
+                file.cause.remove(n);
+            }
+        }
+        *list = entries.into_iter().collect();
     }
 
     /// Returns the merged content of the included files.

@@ -161,5 +161,6 @@ pub fn complete(
     };
     outcome.accounts = accounts::accounts(records, &facts, &states);
     outcome.states = Some(states);
+    super::edges::add(outcome, &record.figures, scenario);
     added
 }

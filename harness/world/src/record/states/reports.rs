@@ -14,11 +14,9 @@ use super::callers::is_harmless_bypass;
 use super::facts::{Fact, Id, OPEN, Otherwise};
 use super::objects::MESH;
 use super::{Events, Run, field};
-use crate::record::telemetry::Miss;
+use crate::record::telemetry::{Miss, Note};
 
 const NAMER_READY: &str = "mesh.namer.ready";
-/// The Java exception class that linkerd logs for Endpoints with null `subsets`.
-const NULL_POINTER: &str = "java.lang.NullPointerException";
 /// An apiserver reports a recurring error once a minute. A longer silence ends the state.
 const REPORT_GAP: f64 = 90.0;
 /// A shorter time without a free core is a burst, and no overload.
@@ -51,6 +49,10 @@ impl Run<'_> {
     pub(super) fn add_reports(&mut self) {
         let records = self.records;
         for note in records.notes.iter().filter(|it| it.kind != Kind::OutOfMemory) {
+            if note.kind == Kind::DeadConnection {
+                self.add_dead_connection(note);
+                continue;
+            }
             if is_harmless_bypass(note, records.notes) {
                 continue;
             }
@@ -96,6 +98,22 @@ impl Run<'_> {
         }
     }
 
+    /// Adds a silent connection as a dead one if its peer had no power or was cut off.
+    fn add_dead_connection(&mut self, note: &Note) {
+        let period = (note.start, note.end);
+        let cut = || self.path((&note.machine, &[]), (&note.subject, &[]), period, OPEN);
+        let causes = self.facts.of(&[Kind::PoweredOff], &note.subject, period).otherwise(cut);
+        if causes.is_empty() {
+            return;
+        }
+        // If the peer is still unreachable, nothing but TCP's timeout can have closed the connection.
+        let ended_by = causes.iter().any(|id| self.facts[*id].end > note.end).then(|| {
+            self.facts.add(Fact::new(Kind::TcpTimeout, &note.subject, (note.end, note.end)))
+        });
+        let fact = Fact::new(Kind::DeadConnection, &note.subject, period).after(causes);
+        self.facts.add(Fact { process: note.process.clone(), ended_by, ..fact });
+    }
+
     /// Returns the service of the webhook that one of Kubernetes' error messages names.
     pub(super) fn webhook_in(&self, message: &str) -> Option<String> {
         let name = message.split_once("failed calling webhook \"")?.1.split('"').next()?;
@@ -131,7 +149,7 @@ impl Run<'_> {
             at <= hung.start && it.machine == hung.machine && field(it, "client") == hung.subject
         });
         let directed = if is_directed { ", forced by the scenario" } else { "" };
-        hung.detail = format!("race condition grpc-go#1005{directed}");
+        hung.detail = format!("bug grpc-go#1005{directed}");
         let mut starts = records.events(kinds::ETCD_READY);
         if let Some((at, member)) = starts.find(|it| it.1.fields.contains_key("stream_limit")) {
             let stops = self
@@ -152,7 +170,7 @@ impl Run<'_> {
         ] {
             for (at, event) in self.records.events(name) {
                 // A proxy repeats its report, and the error can change.
-                let is_null = event.message.contains(NULL_POINTER);
+                let is_null = event.fields.contains_key("meta.null");
                 if seen.insert((kind, event.process_id, is_null)) {
                     let mut fact = self.lasting(kind, MESH, (at, event), &[NAMER_READY]);
                     if is_null {

@@ -75,7 +75,9 @@ impl Run<'_> {
         let is_caller = |it: &Fact| (&*it.subject, &*it.machine) == call.caller;
         match (miss.kind, miss.failure.place) {
             _ if scenario.world != SystemKind::KUBERNETES => {
-                self.facts.of(&[Kind::NoQuorum], service, period)
+                let is_own = |fact: &Fact| *fact.process == *miss.journey;
+                let dead = self.facts.find(&[Kind::DeadConnection], period, is_own);
+                dead.otherwise(|| self.facts.of(&[Kind::NoQuorum], service, period))
             }
             _ if service == DATABASE => Vec::new(),
             _ if service == POD_START => {

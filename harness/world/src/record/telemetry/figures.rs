@@ -41,6 +41,13 @@ struct Ended {
     container: u32,
 }
 
+/// The times of a journey's request.
+pub(crate) struct Timing {
+    pub began: f64,
+    pub ended: f64,
+    pub is_ok: bool,
+}
+
 /// A failed request of a journey.
 pub(crate) struct Miss {
     pub journey: Arc<str>,
@@ -393,6 +400,15 @@ impl Figures {
             Some((series, failed.kind))
         };
         all.into_iter().filter_map(series).collect()
+    }
+
+    /// Returns all requests of a journey.
+    pub fn timings(&self, journey: &str) -> impl Iterator<Item = Timing> {
+        self.journeys.get(journey).into_iter().flatten().map(|request| Timing {
+            began: request.began,
+            ended: request.began + f64::from(request.seconds),
+            is_ok: request.is_ok,
+        })
     }
 
     pub fn services(&self, acts: &[ActSpan]) -> Vec<ServiceOutcome> {

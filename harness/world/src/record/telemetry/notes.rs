@@ -63,3 +63,31 @@ pub(crate) fn cpu_wait(master: &str, seconds: f64) {
         record.cpu_waits.entry(master.to_owned()).or_default().push((at, seconds));
     });
 }
+
+/// Records the end of a journey's request to etcd. `member` is the machine that did not respond,
+/// if the client stays connected to it. Such a period lasts until a request ends in another way.
+pub(crate) fn silent_member(journey: &str, member: Option<String>, waited: f64) {
+    with(|record| {
+        let at = record.now();
+        let kind = StateKind::DeadConnection;
+        let is_open = |note: &&mut Note| {
+            note.kind == kind && note.process == journey && note.end.is_infinite()
+        };
+        if let Some(open) = record.notes.iter_mut().rfind(is_open) {
+            if member.as_ref() == Some(&open.subject) {
+                return;
+            }
+            open.end = at;
+        }
+        record.notes.extend(member.map(|subject| Note {
+            kind,
+            subject,
+            machine: harness_scenario::internal::commands::CLIENTS.to_owned(),
+            process: journey.to_owned(),
+            detail: String::new(),
+            start: at - waited,
+            end: f64::INFINITY,
+            count: 1,
+        }));
+    });
+}

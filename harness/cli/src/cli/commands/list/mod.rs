@@ -68,7 +68,7 @@ fn summary(scenario: &Scenario) -> Value {
 
 /// Describes a scenario with its acts, factors, constraints and numbers.
 pub fn describe(page: &mut String, scenario: &Scenario) {
-    let (head, dim, warn) = (Paint::HEAD, Paint::DIM, Paint::WARN);
+    let (head, warn) = (Paint::HEAD, Paint::WARN);
     let _ = writeln!(page, "{head}{}{head:#}", escape::terminal(&scenario.name));
     for line in
         [&scenario.title, &scenario.summary].into_iter().flat_map(|text| wrap(text, width() - 2))
@@ -81,8 +81,7 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
         let at = scenario.calendar.offset_of(act.starts);
         let when = format!("{} {}", scenario.calendar.date(at), scenario.calendar.minute(at));
         let assumed = if act.assumption { " assumption" } else { "" };
-        let _ = writeln!(page, "    {:22}{when}{warn}{assumed}{warn:#}", act.name);
-        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&act.doc));
+        entry(page, &act.name, &format!("{when}{warn}{assumed}{warn:#}"), &act.doc);
     }
     if !scenario.factors.is_empty() || scenario.rare_event.is_some() {
         let _ = writeln!(
@@ -94,26 +93,22 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
         let levels = factor.levels.join(" | ");
         let assumed = if factor.assumption { ", assumption" } else { "" };
         let kind = factor.kind.name();
-        let _ = writeln!(page, "    {:22}{levels}  {warn}[{kind}{assumed}]{warn:#}", factor.name);
-        for line in wrap(&factor.doc, width() - 8) {
-            let _ = writeln!(page, "      {dim}{line}{dim:#}");
-        }
+        entry(
+            page,
+            &factor.name,
+            &format!("{levels}  {warn}[{kind}{assumed}]{warn:#}"),
+            &factor.doc,
+        );
     }
     if scenario.rare_event.is_some() && scenario.factors.iter().all(|it| it.name != "race") {
-        let _ = writeln!(page, "    {:22}chance | directed  {warn}[input]{warn:#}", "race");
         let doc = "`directed` forces the call order that triggers the rare event; analyses do not vary it";
-        wrap(doc, width() - 8)
-            .iter()
-            .for_each(|line| _ = writeln!(page, "      {dim}{line}{dim:#}"));
+        entry(page, "race", &format!("chance | directed  {warn}[input]{warn:#}"), doc);
     }
     if !scenario.constraints.is_empty() {
         let _ = writeln!(page, "\n  {head}constraints{head:#} (levels that exclude each other)");
     }
     for constraint in &scenario.constraints {
-        let _ = writeln!(page, "    {constraint}");
-        for line in wrap(&constraint.doc, width() - 8) {
-            let _ = writeln!(page, "      {dim}{line}{dim:#}");
-        }
+        entry(page, &constraint.to_string(), "", &constraint.doc);
     }
     if scenario.numbers.is_empty() {
         return;
@@ -121,9 +116,24 @@ pub fn describe(page: &mut String, scenario: &Scenario) {
     let _ = writeln!(page, "\n  {head}numbers{head:#} (--set NUMBER=VALUE)");
     for number in &scenario.numbers {
         let range = format!("{} ({} to {})", number.default, number.min, number.max);
-        let _ = writeln!(page, "    {:22}{range}", number.name);
-        let _ = writeln!(page, "      {dim}{}{dim:#}", escape::terminal(&number.doc));
+        entry(page, &number.name, &range, &number.doc);
     }
+}
+
+/// Adds a name with its styled value, and its description below.
+fn entry(page: &mut String, name: &str, value: &str, doc: &str) {
+    let _ = writeln!(page, "{}", format!("    {name:20}  {value}").trim_end());
+    let dim = Paint::DIM;
+    for line in wrap(doc, width() - 8) {
+        let _ = writeln!(page, "      {dim}{line}{dim:#}");
+    }
+}
+
+#[test]
+fn long_name_is_set_off_from_its_value_and_no_description_adds_no_line() {
+    let mut page = String::new();
+    entry(&mut page, "etcd-keepalive-timeout", "20", "");
+    assert_eq!(page, "    etcd-keepalive-timeout  20\n");
 }
 
 #[test]

@@ -1,0 +1,84 @@
+//! The times, counts and named causes of real runs, in every view.
+
+use crate::bystanders::etcd_scenario;
+use crate::cause_graph::words;
+use crate::small::{Folder, succeed};
+
+fn assert_in_order(page: &str, parts: &[&str]) {
+    let mut rest = page;
+    for part in parts {
+        let found = rest.split_once(part);
+        rest = found.unwrap_or_else(|| panic!("no {part:?} in its place: {page}")).1;
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn outage_does_not_end_before_its_fix() {
+    assert_in_order(
+        &words(&["run", "endpoints-null"]),
+        &[
+            "OUTAGE 14:01:00 to 14:03:00 (2 min), total from 14:01:30",
+            "ROOT CAUSES are inputs",
+            "from [] to null, which breaks linkerd 0.9.1",
+            "card-payment",
+            "a fallback (Stand-in) approved",
+            "[A] labels a cause",
+            "scales savings-pots to 0 (root cause: empty Service)",
+            "14:03:00 on-call deletes",
+            "RECOVERED",
+            "for 1 min 30 s from 14:01:30 to 14:03:00",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn report_dates_the_total_outage_and_relates_its_counts() {
+    let folder = Folder::new("report-dates");
+    let [html, markdown] = ["report.html", "report.md"].map(|name| folder.path(name));
+    succeed(&["report", "endpoints-null", "-o", &html, "--markdown", &markdown]);
+    let html = folder.read("report.html");
+    assert!(html.contains("From 14:01:30 to 14:03:00, every journey through the mesh failed."));
+    assert!(html.contains("<dt>Outage</dt><dd>2 min</dd>"));
+    for page in [html, folder.read("report.md")] {
+        for text in [
+            "14:01:00 to 14:03:00 (2 min), total from 14:01:30",
+            "a total outage from 14:01:30",
+            "431 failed requests, 423 belong to the outage, and 8 failed at other times",
+        ] {
+            assert!(page.contains(text), "{text}");
+        }
+    }
+}
+
+/// The faults begin and end inside a bucket, and the requests fail at once, time out, or wait.
+#[test]
+#[ignore = "slow"]
+fn outage_lies_between_its_fault_and_its_repair_wherever_they_fall() {
+    let folder = Folder::new("exact-times");
+    for (fault, start, fix) in [
+        ("action = 'power-off'\non = 'all members'", 13, 92),
+        ("action = 'power-off'\non = 'etcd-1, etcd-2'", 12, 104),
+        ("action = 'pause'\non = 'all members'\nduration = '89s'", 13, 102),
+        ("action = 'partition'\nfrom = 'clients'\nto = 'all members'", 11, 101),
+    ] {
+        let times = [start, fix].map(|seconds| format!("+{seconds}s"));
+        let steps = [(&*times[0], fault), (&*times[1], "action = 'heal'")];
+        let page = words(&["run", &etcd_scenario(&folder, 0, &steps)]);
+        let headline = Vec::from_iter(page.split_once("OUTAGE ").expect(&page).1.split(' '));
+        let [fix, latest] = [fix, fix + 10].map(|seconds| format!("12:01:{}", seconds - 60));
+        assert!((&*fix..=&*latest).contains(&headline[2]), "{fault}: {page}");
+        assert!(headline[0] >= "12:00:10", "{fault}: {page}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn story_has_the_dead_connections_and_why_they_end() {
+    let parts =
+        ["etcd-3 is without power", "dead connections to etcd-3", "TCP gives up", "RECOVERED"];
+    assert_in_order(&words(&["run", "grafana-2020"]), &parts);
+    let fixed = words(&["run", "grafana-2020", "--set", "etcd-keepalive=on"]);
+    assert!(!fixed.contains("dead connection") && !fixed.contains("TCP gives up"), "{fixed}");
+}

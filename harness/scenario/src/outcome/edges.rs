@@ -1,0 +1,42 @@
+//! The times, to the second, at which failures began and ended.
+//!
+//! A request counts in the bucket in which it began. So the first bad bucket can start before the
+//! fault, and the first good one before the fix, which also saves the requests that are waiting.
+
+use serde::{Deserialize, Serialize};
+
+/// The bucket boundaries for which a run recorded a later, more exact time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Edges {
+    /// When the step acted that caused the first failures after a boundary.
+    pub starts: Vec<Edge>,
+    /// When requests succeeded again after a boundary.
+    pub ends: Vec<Edge>,
+}
+
+/// A bucket boundary and the time that replaces it, in seconds from the scenario's zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Edge {
+    /// A multiple of the bucket width.
+    pub boundary: i64,
+    /// The time, rounded down.
+    pub at: i64,
+}
+
+impl Edges {
+    /// Returns whether all failures began and ended at bucket boundaries.
+    pub fn is_empty(&self) -> bool {
+        self.starts.is_empty() && self.ends.is_empty()
+    }
+
+    /// Returns the exact times of failures that cover these buckets.
+    pub fn refine(&self, buckets: std::ops::Range<i64>) -> std::ops::Range<i64> {
+        let start = exact(&self.starts, buckets.start).min(buckets.end - 1);
+        start..exact(&self.ends, buckets.end)
+    }
+}
+
+fn exact(edges: &[Edge], boundary: i64) -> i64 {
+    edges.iter().find(|edge| edge.boundary == boundary).map_or(boundary, |edge| edge.at)
+}
