@@ -43,8 +43,8 @@ pub fn verdict(workload: &ComparedWorkload) -> String {
     let verdict = match workload.verdict {
         Verdict::Worse => "WORSE",
         Verdict::Ok => "ok",
-        Verdict::Unreached => "unchecked: no journey reaches it",
-        Verdict::NotRunning => "unchecked: not running in both versions",
+        Verdict::Unreached => "unchecked: not called",
+        Verdict::NotRunning => "unchecked: no pod",
         Verdict::New => "unchecked: new",
         Verdict::Removed => "removed",
     };

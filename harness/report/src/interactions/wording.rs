@@ -84,9 +84,9 @@ fn seeds(finding: &Finding) -> String {
     )
 }
 
-/// Describes what all fixes achieve together, with each finding's rank.
+/// Describes what all fixes achieve together, with each finding's rank. For one finding, that is its own fix.
 pub fn combination(found: &Interactions) -> Option<String> {
-    let combination = found.combination.as_ref()?;
+    let combination = found.combination.as_ref().filter(|_| found.weaknesses.len() > 1)?;
     let results = combination.findings.iter().zip(1..).map(|(recheck, rank)| {
         let now = recheck
             .loss_now

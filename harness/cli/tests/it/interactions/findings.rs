@@ -82,18 +82,15 @@ fn order_of_objects_does_not_change_a_search() {
 #[test]
 #[ignore = "slow"]
 fn fixes_apply_in_an_overlay_and_the_check_measures_what_they_promise() {
-    let mut api = recreated("api");
-    api[0]["metadata"]["annotations"] = json!({ "keys": "a?b" });
-    let shop = Application::new(&api, &["api"]);
+    let shop = Application::new(&recreated("api"), &["api"]);
     let folder = &shop.folder;
     std::fs::create_dir(folder.path("base")).expect("a directory");
-    folder.write("base/api.yaml", &folder.read("shop.yaml").replace('?', "\\u007f"));
+    folder.write("base/api.yaml", &folder.read("shop.yaml"));
     folder.write("base/kustomization.yaml", "resources: [api.yaml]\n");
     render_overlay(&shop, "");
     let (page, found) = search(&shop, "--only rollout,drain", "found", 0);
     assert!(page.contains("all together  1: fixed"), "{page}");
     let directory = found["all_fixes"].as_str().expect("a directory");
-    assert!(folder.read(&format!("{directory}/objects.yaml")).contains(r#"keys: "a\u007fb""#));
 
     render_overlay(&shop, directory);
     let (_, checked) = search(&shop, "--only cordon --against found --fail-on any", "checked", 0);
@@ -137,10 +134,13 @@ fn database_without_a_disk_gets_a_warning_and_no_edit() {
     db[0]["spec"]["template"]["spec"]["volumes"] = json!([{ "name": "data", "emptyDir": {} }]);
     let mounts = json!([{ "name": "data", "mountPath": "/var/lib/postgresql/data" }]);
     *container(&mut db) = json!({ "name": "db", "image": "postgres:17", "volumeMounts": mounts });
+    container(&mut db)["readinessProbe"] =
+        json!({ "tcpSocket": { "port": 8080 }, "initialDelaySeconds": 5 });
     let shop = Application::new(&db, &["db"]);
     let (page, found) = search(&shop, "--only drain --min-excess 1s", "found", 0);
     let fix = &found["weaknesses"][0]["fix"];
     assert_eq!(fix["verdict"], "none", "{page}");
+    assert_eq!(fix["tried"], json!([]));
     assert!(page.contains("   warning  db keeps its data in the emptyDir `data`"), "{page}");
 }
 
@@ -159,6 +159,18 @@ fn probe_is_a_fix_if_the_service_targets_a_sidecar() {
         edits(&search(&shop, "--only rollout", "found", 0).1["weaknesses"][0]),
         ["api readiness-probe"]
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn saved_objects_keep_a_control_character_escaped() {
+    let mut api = recreated("api");
+    api[0]["metadata"]["annotations"] = json!({ "keys": "a?b" });
+    let shop = Application::new(&api, &["api"]);
+    super::replace(&shop.folder, "shop.yaml", "?", r"\u007f");
+    let (_, found) = search(&shop, "--only rollout", "found", 0);
+    let directory = found["all_fixes"].as_str().expect("a directory");
+    assert!(shop.folder.read(&format!("{directory}/objects.yaml")).contains(r#"keys: "a\u007fb""#));
 }
 
 #[test]

@@ -52,10 +52,7 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     let junit = shop.folder.read("junit.xml");
     assert!(junit.contains(r#"tests="3" failures="1" errors="0" skipped="1""#), "{junit}");
     let markdown = shop.folder.read("comment.md");
-    assert!(
-        markdown.contains("| batch | - | - | - | - | unchecked: no journey reaches it |"),
-        "{markdown}"
-    );
+    assert!(markdown.contains("| batch | - | - | - | - | unchecked: not called |"), "{markdown}");
     for report in [&page, &junit, &markdown] {
         assert!(report.contains("deployment/front spec.replicas: 3 → 1 (shop.yaml:1)"), "{report}");
     }
@@ -187,14 +184,31 @@ fn result_of_release_0_5_supplies_the_earlier_manifests() {
 }
 
 #[test]
+fn new_undeclared_port_does_not_pass() {
+    let mut web = deployment("web", 1);
+    let container = "/spec/template/spec/containers/0";
+    web[0].pointer_mut(container).expect("a container")["ports"] =
+        json!([{ "containerPort": 8080 }]);
+    let shop = application(&web, &["web"]);
+    web[1]["spec"]["ports"][0]["targetPort"] = json!(8081);
+    shop.change(&web, &["web"]);
+    assert!(
+        shop.folder
+            .output(&format!("{CHECK} --against before.yaml"), 2)
+            .contains("now uses port 8081")
+    );
+}
+
+#[test]
 fn wrong_use_has_status_2() {
     let shop = application(&deployment("web", 1), &["web"]);
     shop.folder.write("broken.yaml", "apiVersion: v1\nkind: Servise\nmetadata: {name: web}\n");
     for (options, expected) in [
         ("--fail-on worse", "--against"),
-        ("--fail-on worse --against broken.yaml", "broken.yaml:2"),
+        ("--fail-on worse --against broken.yaml", "broken.yaml, line 2"),
         ("--fail-on worse --against small.toml", "both versions must have some"),
         ("--fail-on worse --against before.yaml --html page.html", "use --markdown"),
+        ("--fail-on worse --against before.yaml --markdown a --junit a", "refusing to overwrite"),
         ("--markdown comment.md", "needs --fail-on worse"),
         ("--fail-on worse --against before.yaml --markdown shop.yaml", "refusing to overwrite"),
     ] {

@@ -334,13 +334,13 @@ impl Bench<'_, '_> {
             let settings = catalog.settings([Some(n), lag]).map_err(SearchError::Invalid)?;
             queries.push(RunQuery::new(settings, seed, Extent::FullRun));
         }
-        let summaries = match self.runner.execute(PHASE, &catalog.scenario, &queries) {
-            Err(SearchError::Failed(why)) if self.is_earlier => Err(SearchError::Unhealthy(why)),
-            other => other,
-        };
+        // `Runner::execute` would replace the estimate for the whole comparison with that of this batch.
+        let executor = (self.runner.open)(&catalog.scenario).map_err(SearchError::Invalid)?;
+        let failure = if self.is_earlier { SearchError::Unhealthy } else { SearchError::Failed };
+        let summaries = executor.execute(PHASE, &queries).map_err(failure)?;
         let factor = Some(catalog.factor());
         let mut runs = Vec::new();
-        for (&(n, _), summary) in wanted.iter().zip(summaries?) {
+        for (&(n, _), summary) in wanted.iter().zip(summaries) {
             if let Some(why) = summary.inconclusive.first() {
                 return Err(SearchError::Invalid(format!("a run is inconclusive: {why}")));
             }

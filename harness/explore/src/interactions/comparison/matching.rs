@@ -3,11 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use harness_scenario::internal::Calls;
 use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
 use serde_json::Value;
 
+use crate::interactions::call_graph::is_reached;
 use crate::interactions::fixes::Workload;
 use crate::interactions::objects::text;
+use crate::interactions::stage::Stage;
+
+/// The percentage of equal fields that a workload needs if its image was renamed with it.
+const FIELDS_MIN: usize = 70;
 
 /// The versions of a workload. At least one exists.
 pub(super) struct Pair<'m> {
@@ -31,18 +37,22 @@ struct Likeness {
     has_name: bool,
     has_namespace: bool,
     has_route: bool,
+    /// Whether a journey reaches the current one. An unrelated copy must not take its earlier version.
+    is_reached: bool,
     /// The share of equal fields, in percent.
     fields: usize,
 }
 
 /// Returns the pairs in the order of installation: by their earlier names, and those with one version last.
-pub(super) fn pairs<'m>(earlier: &'m Manifests, current: &'m Manifests) -> Vec<Pair<'m>> {
+pub(super) fn pairs<'m>(earlier: &'m Manifests, current: &'m Stage) -> Vec<Pair<'m>> {
+    let calls = Calls::of(&current.scenario, &current.settings);
     let old = workloads(earlier);
-    let new = workloads(current);
+    let new = workloads(&current.scenario.manifests);
     let mut options = Vec::new();
     for before in &old {
         for after in &new {
-            let likeness = likeness(before, after);
+            let is_reached = is_reached(&current.scenario, &calls, &after.installed.service);
+            let likeness = likeness(before, after, is_reached);
             options.extend(likeness.map(|likeness| (likeness, before.installed, after.installed)));
         }
     }
@@ -81,22 +91,18 @@ fn workloads(manifests: &Manifests) -> Vec<Workload<'_>> {
 }
 
 /// Returns `None` if the two have neither a name, a Service nor an image in common.
-fn likeness(before: &Workload<'_>, after: &Workload<'_>) -> Option<Likeness> {
+fn likeness(before: &Workload<'_>, after: &Workload<'_>, is_reached: bool) -> Option<Likeness> {
     let has_name = before.installed.name == after.installed.name;
     let has_route =
         before.installed.route.is_some() && before.installed.route == after.installed.route;
-    let has_image = repository(before) == repository(after)
-        || anonymous(before, repository(before)) == anonymous(after, repository(after));
-    if !(has_name || has_route || has_image) {
-        return None;
-    }
     let [old, new] = [before, after].map(fields);
-    Some(Likeness {
-        has_name,
-        has_namespace: before.installed.namespace == after.installed.namespace,
-        has_route,
-        fields: 100 * old.intersection(&new).count() / old.union(&new).count(),
-    })
+    let fields = 100 * old.intersection(&new).count() / old.union(&new).count();
+    let [old_image, new_image] = [before, after].map(repository);
+    let has_image = old_image == new_image
+        || anonymous(before, old_image) == anonymous(after, new_image) && fields >= FIELDS_MIN;
+    let has_namespace = before.installed.namespace == after.installed.namespace;
+    let likeness = Likeness { has_name, has_namespace, has_route, is_reached, fields };
+    (has_name || has_route || has_image).then_some(likeness)
 }
 
 /// Returns the main container's image without its tag and digest.

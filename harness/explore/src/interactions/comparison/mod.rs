@@ -19,9 +19,11 @@ mod tests;
 
 use harness_scenario::Source;
 use harness_scenario::internal::Calls;
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
 use serde::Serialize;
 
 use super::call_graph::is_reached;
+use super::fixes::Workload;
 use super::runner::Open;
 use super::search::{Options, SearchError};
 use super::stage::Stage;
@@ -106,7 +108,7 @@ pub fn compare(
         let why = "--fail-on worse compares manifests, so both versions must have some";
         return Err(SearchError::Invalid(why.to_owned()));
     };
-    let pairs = matching::pairs(&earlier, current);
+    let pairs = matching::pairs(&earlier, stage);
     let files = changes::Files::of(written);
     let calls = Calls::of(&stage.scenario, &stage.settings);
     let mut workloads = Vec::new();
@@ -114,6 +116,7 @@ pub fn compare(
     for pair in &pairs {
         let mut workload = ComparedWorkload::of(pair);
         if let (Some(before), Some(after)) = (pair.before, pair.after) {
+            check_ports(&earlier, before, after)?;
             workload.changes =
                 changes::between(&earlier, &before.service, current, &after.service, &files);
             let is_changed = !workload.changes.is_empty();
@@ -148,6 +151,24 @@ pub fn compare(
     }
     workloads.sort_by_key(|workload| (workload.verdict, workload.name.clone()));
     Ok(Comparison { scenario: stage.scenario.name.clone(), seed: stage.seed, broken, workloads })
+}
+
+/// A run assumes that a pod listens on the undeclared ports in its manifest, so it would pass a new wrong port.
+fn check_ports(
+    earlier: &Manifests,
+    before: &InstalledWorkload,
+    after: &InstalledWorkload,
+) -> Result<(), SearchError> {
+    let container = Workload::of(earlier, &before.service).expect("a matched workload").container();
+    let had_ports = container["ports"].get(0).is_some();
+    match after.assumed_ports.difference(&before.assumed_ports).next().filter(|_| had_ports) {
+        Some(port) => Err(SearchError::Invalid(format!(
+            "cannot compare {}: a probe or its Service now uses port {port}, which it does not declare. Correct \
+             the port, or add it to the container's `ports` if the program listens there",
+            after.service
+        ))),
+        None => Ok(()),
+    }
 }
 
 impl ComparedWorkload {

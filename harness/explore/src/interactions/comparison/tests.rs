@@ -79,11 +79,11 @@ fn harmless_changes_keep_the_pairs_and_their_order() {
         for object in &mut objects {
             object["metadata"]["labels"]["team"] = json!(format!("t{}", rng.below(9)));
         }
-        objects.extend(workload("batch", "batch:1", 9));
+        objects.extend(workload("batch", "shop:0", 9));
         rng.shuffle(&mut objects);
         let after = stage(&objects, &names.each_ref().map(String::as_str));
 
-        let pairs = matching::pairs(&before.scenario.manifests, &after.scenario.manifests);
+        let pairs = matching::pairs(&before.scenario.manifests, &after);
         assert_eq!(pairs.len(), 4, "seed {seed}");
         for pair in &pairs[..3] {
             assert_eq!(changes(&before, &after, pair), [""; 0], "seed {seed}");
@@ -101,7 +101,7 @@ fn earlier_version_borrows_a_new_dependency_and_another_image_is_no_rename() {
     let web = workload("web", "web:1", 2);
     let before = stage(&[web.clone(), workload("cache", "redis:7", 1)].concat(), &["web", "cache"]);
     let after = stage(&[web, workload("db", "postgres:17", 3)].concat(), &["web", "db"]);
-    let pairs = matching::pairs(&before.scenario.manifests, &after.scenario.manifests);
+    let pairs = matching::pairs(&before.scenario.manifests, &after);
     let verdicts = Vec::from_iter(pairs.iter().map(|pair| ComparedWorkload::of(pair).verdict));
     assert_eq!(verdicts[1..], [Verdict::Removed, Verdict::New]);
     let earlier = earlier_version(&after, &before.scenario.manifests).expect("a stage");
@@ -126,7 +126,7 @@ fn changes_name_fields_and_objects_but_no_variables() {
         "spec": { "minAvailable": 1, "selector": {} },
     }));
     let after = stage(&objects, &["web"]);
-    let pairs = matching::pairs(&before.scenario.manifests, &after.scenario.manifests);
+    let pairs = matching::pairs(&before.scenario.manifests, &after);
     assert_eq!(
         changes(&before, &after, &pairs[0]),
         [

@@ -46,7 +46,7 @@ pub(in crate::interactions) fn earlier_version(
     current: &Stage,
     earlier: &Manifests,
 ) -> Result<Stage, String> {
-    Ok(both(current, earlier, &matching::pairs(earlier, &current.scenario.manifests))?.before)
+    Ok(both(current, earlier, &matching::pairs(earlier, current))?.before)
 }
 
 pub(super) fn both(

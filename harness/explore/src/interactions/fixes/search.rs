@@ -65,7 +65,7 @@ pub(in crate::interactions) fn find(
 }
 
 /// Returns the edits for the services that a finding can hit.
-fn applicable(stage: &Stage, weakness: &Weakness) -> Vec<Edit> {
+pub(super) fn applicable(stage: &Stage, weakness: &Weakness) -> Vec<Edit> {
     let mut disruptions = Vec::from_iter(weakness.candidates.iter().map(|it| it.disruption));
     let mut steps = weakness.candidates.iter().flat_map(|candidate| &candidate.steps);
     if steps.any(|(_, action)| matches!(action, Action::Change(ChangeAction::Configure(..)))) {

@@ -146,6 +146,25 @@ fn probe_uses_a_port_of_its_own_container() {
 }
 
 #[test]
+fn rollout_strategy_is_tried_for_a_reverted_setting_but_not_for_a_restart() {
+    use crate::fixtures::interactions::{loss, search};
+    use crate::interactions::tests::select;
+
+    let stage = stage("strategy: {type: Recreate},", "", "image: web", "");
+    let mut weakness =
+        search(loss, |options| options.budget = Some(0)).expect("a result").weaknesses.remove(0);
+    for (only, is_tried) in [("reverted-setting:web.errors", true), ("restart:web", false)] {
+        weakness.candidates = select(&stage, only, "", 1).expect(only).candidates;
+        let edits = super::search::applicable(&stage, &weakness);
+        assert_eq!(
+            edits.iter().any(|edit| edit.remedy == Remedy::RolloutStrategy),
+            is_tried,
+            "{only}"
+        );
+    }
+}
+
+#[test]
 fn patch_selects_a_namespace_only_to_tell_namesakes_apart() {
     let namesake =
         "'''{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: other},

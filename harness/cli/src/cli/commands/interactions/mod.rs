@@ -22,7 +22,7 @@ use serde_json::json;
 
 use crate::cli::engine::Engine;
 use crate::cli::error::CliError;
-use crate::cli::{analysis, guard, output, recorded_run, request};
+use crate::cli::{analysis, output, recorded_run, request};
 use args::InteractionsArgs;
 use gate::FailOn;
 
@@ -38,9 +38,6 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
         return Err(CliError::Usage(
             "--fail-on worse has no HTML report; use --markdown".to_owned(),
         ));
-    }
-    if let Some(path) = &args.markdown {
-        guard::check_content("--markdown", path)?;
     }
     gate::invalidate_reports(args);
     let source = harness_scenario::source(&args.scenario)?;
