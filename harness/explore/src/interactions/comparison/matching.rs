@@ -32,7 +32,7 @@ impl Pair<'_> {
 }
 
 /// How alike two workloads are. The fields are in the order of their weight.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Likeness {
     has_name: bool,
     has_namespace: bool,
@@ -56,7 +56,7 @@ pub(super) fn pairs<'m>(earlier: &'m Manifests, current: &'m Stage) -> Vec<Pair<
             options.extend(likeness.map(|likeness| (likeness, before.installed, after.installed)));
         }
     }
-    options.sort_by(|a, b| b.0.cmp(&a.0));
+    options.sort_by_key(|(likeness, ..)| Reverse(*likeness));
 
     let mut pairs = Vec::<Pair<'m>>::new();
     for (_, before, after) in options {
