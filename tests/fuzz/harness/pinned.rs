@@ -3,7 +3,7 @@
 #![no_main]
 
 #[allow(dead_code, reason = "the target needs only the text form")]
-#[path = "../../../harness/cluster/src/search/schedule.rs"]
+#[path = "../../../harness/cluster/src/search/shared/schedule.rs"]
 mod schedule;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

@@ -56,3 +56,23 @@ fn program_and_functions_of_a_host_share_its_loopback() {
         Ok(())
     });
 }
+
+#[test]
+fn programs_of_a_host_share_its_loopback_with_and_without_the_simulated_os() {
+    require!();
+    fn serve() -> std::io::Result<()> {
+        std::net::TcpListener::bind("0.0.0.0:1")?.accept()?.0.write_all(b"hello")
+    }
+    fn ask() -> std::io::Result<()> {
+        let mut bytes = [0; 5];
+        std::net::TcpStream::connect("127.0.0.1:1")?.read_exact(&mut bytes)?;
+        assert_eq!(&bytes, b"hello");
+        Ok(())
+    }
+    for simulates_os in [true, false] {
+        sim().simulate_os(simulates_os).run(async |sim| {
+            sim.program("box", Program::function(serve)).await;
+            sim.client("box", async |env| Program::function(ask).run(&env).await).await
+        });
+    }
+}

@@ -10,7 +10,8 @@
 //! | `environment` | lists a host's variables for `std::env::vars` |
 //! | `sharing` | detects a host that uses another host's connection |
 //!
-//! Each thread has a `Role`. All overrides call the C library on threads outside such a run.
+//! Each thread has a `Role`. On threads outside such a run, the overrides call the C library, except that
+//! every run replaces clocks and random numbers, and [refuses some calls](crate::process::refused_call).
 //! Lower layers call this one only through [`LibcLayer`].
 
 pub(crate) mod environment;

@@ -1,7 +1,7 @@
 //! Implements [`harness_env::Host`] for a simulated process.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use super::task::ProcessTask;
 use crate::io::tcp::socket;
 use crate::io::{disk, udp};
 use crate::model::ids::{MachineId, ProcessId};
+use crate::state::current::is_driving;
 use crate::state::hooks::with_libc;
 use crate::state::{io_events, with_state};
 use crate::thread::handoff::on_run_thread;
@@ -50,8 +51,7 @@ impl Host for SimHost {
         let SimHost { process, identity: Identity { ip, .. }, .. } = *self;
         Box::pin(async move {
             io_events::stop_if_interrupted().await;
-            let routed = with_libc(|layer| layer.route(process, ip, addr));
-            let stream = socket::connect(process, routed.unwrap_or(Ok(addr))?).await?;
+            let stream = socket::connect(process, route(process, ip, addr)?).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
@@ -95,6 +95,21 @@ impl Host for SimHost {
 
     fn preemption(&self) -> f64 {
         with_state(|state| state.preemption).unwrap_or(0.0)
+    }
+}
+
+/// Returns the wire address for a connection.
+fn route(process: ProcessId, from: IpAddr, to: SocketAddr) -> io::Result<SocketAddr> {
+    if let Some(routed) = with_libc(|layer| layer.route(process, from, to)) {
+        return routed;
+    }
+    // Even without that layer, a real program reaches the other programs of its host through loopback.
+    if !is_driving() || !to.ip().is_loopback() || socket::has_listener(process, to) {
+        Ok(to)
+    } else if to.is_ipv4() {
+        Ok(SocketAddr::new(from, to.port()))
+    } else {
+        Err(io::ErrorKind::ConnectionRefused.into())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Simulated processes and their tasks: starts, polls, pauses, panics and exits.
 //!
 //! `task` wraps the tasks that a program starts through its `Env` (`host`), and `own_task` queues them.
-//! `foreign_task` does the same for `tokio::spawn`, through tokio's hooks.
+//! `foreign_task` does the same for `tokio::spawn`, through tokio's hooks. `lifecycle` starts and ends processes.
 
 pub(crate) mod busy_loop;
 pub(crate) mod foreign_task;

@@ -5,6 +5,9 @@
 //!
 //! Async code cannot be stopped inside a call. A kill there is *deferred*: the process is paused,
 //! reaches its next `await`, and is killed in the same instant. A real kill could have come there too.
+//!
+//! `Sim::observe_io` passes each call to [`Injector::on_call`]. That gives it to the `recorder`, and starts
+//! a due fault with [`Victim::inject`]. `windows` handles the `chaos` calls.
 
 mod recorder;
 mod windows;

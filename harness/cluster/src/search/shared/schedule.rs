@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Chaos;
-
 const EMPTY: &str = "no faults";
 const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
@@ -125,27 +123,6 @@ impl Action {
         Action::Terminate,
         Action::FillDisk,
     ];
-
-    pub fn kind(self) -> Chaos {
-        match self {
-            Action::Kill => Chaos::Kill,
-            Action::Pause => Chaos::Pause,
-            Action::PowerOff => Chaos::PowerLoss,
-            Action::Isolate => Chaos::Partition,
-            Action::LoseReply => Chaos::LostReply,
-            Action::DelayPackets => Chaos::Latency,
-            Action::DropPackets => Chaos::PacketLoss,
-            Action::ClockForward | Action::ClockBack => Chaos::ClockSkew,
-            Action::SlowDisk => Chaos::SlowDisk,
-            Action::Cut | Action::CutOutgoing | Action::CutIncoming => Chaos::PartialPartition,
-            Action::Reset => Chaos::ConnectionReset,
-            Action::FailLookups => Chaos::DnsFailure,
-            Action::Duplicate => Chaos::DuplicateDatagrams,
-            Action::Reorder => Chaos::ReorderDatagrams,
-            Action::Terminate => Chaos::Terminate,
-            Action::FillDisk => Chaos::FullDisk,
-        }
-    }
 
     pub fn stops_programs(self) -> bool {
         matches!(self, Action::Kill | Action::Pause | Action::PowerOff | Action::Terminate)
