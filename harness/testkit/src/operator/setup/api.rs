@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use apimachinery::patch::without_nulls;
+use apimachinery::patch::without_cleared;
 use harness_env::Env;
 use harness_sim::World;
 use http::request::Builder;
@@ -66,15 +66,17 @@ impl Api {
 
     /// As [`Api::apply`]. Without `force`, changing a field that another client has set is a conflict.
     pub async fn apply_with(&self, path: &str, object: &Value, force: bool) -> Answer {
-        let path = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
-        let pruned = without_nulls(object);
-        match self.send(Method::PATCH, &path, "apply-patch+yaml", object).await {
-            // Plain `kubectl apply` accepts a custom resource with empty YAML keys.
-            Err(Refusal { status: Some(422), .. }) if pruned != *object => {
-                self.send(Method::PATCH, &path, "apply-patch+yaml", &pruned).await
-            }
-            answer => answer,
+        let url = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
+        let answer = self.send(Method::PATCH, &url, "apply-patch+yaml", object).await;
+        if !matches!(answer, Err(Refusal { status: Some(422), .. })) {
+            return answer;
         }
+        // Plain `kubectl apply` accepts a custom resource with empty YAML keys or emptied maps.
+        let plain = without_cleared(object, &self.get(path).await.unwrap_or_default());
+        if plain == *object {
+            return answer;
+        }
+        self.send(Method::PATCH, &url, "apply-patch+yaml", &plain).await
     }
 
     async fn send(&self, method: Method, path: &str, format: &str, body: &Value) -> Answer {
