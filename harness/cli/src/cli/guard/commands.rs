@@ -51,6 +51,7 @@ impl<'a> Files<'a> {
                 .reads(&args.against)
                 .writes("--junit", &args.junit)
                 .writes("--html", &args.html)
+                .writes("--markdown", &args.markdown)
                 .writes("--json", &args.analysis.json.path),
             Command::Report(args) => {
                 Files::simulating(args.run.as_ref().unwrap_or(&args.scenario), &args.options.set)
