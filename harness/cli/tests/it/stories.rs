@@ -121,7 +121,7 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_with_a_ready_pod() {
     let text = std::fs::read_to_string(&shop.file).expect("the scenario");
     shop.write("shop.toml", &text.replace("+90s", "+200s"));
     let expected = [
-        "to 12:02:40",
+        "to 12:02:42",
         "observed At 12:00:05 node-1, node-2 cannot pull any image",
         "cart pods cannot pull their image",
         "cart has a ready pod",

@@ -5,11 +5,11 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The bucket boundaries for which a run recorded a later, more exact time.
+/// The bucket boundaries for which a run recorded a more exact time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Edges {
-    /// When the step acted that caused the first failures after a boundary.
+    /// When the step acted that caused the failures which begin at a boundary.
     pub starts: Vec<Edge>,
     /// When requests succeeded again after a boundary.
     pub ends: Vec<Edge>,

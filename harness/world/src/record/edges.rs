@@ -29,6 +29,14 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
             .starts
             .extend(starts.min().filter(|at| *at > boundary).map(|at| Edge { boundary, at }));
     }
+    for Edge { boundary, at } in edges.starts.clone() {
+        // A failure that is total from its first second has a dark bucket only at the next boundary.
+        let next = boundary + WIDTH;
+        if outages.iter().all(|outage| outage.start != next) && is_dark(at..next, figures, scenario)
+        {
+            edges.starts.push(Edge { boundary: next, at });
+        }
+    }
     let changes = changes(outcome);
     for boundary in boundaries(outcome, scenario, &outages) {
         let Some(recovery) = Recovery::at(boundary, outcome, figures) else { continue };
@@ -57,6 +65,15 @@ fn start(outage: &OutagePeriod) -> i64 {
     let steps = first.flat_map(|chain| &chain.links).filter(|link| link.is_action());
     let times = steps.map(|link| link.at.floor() as i64);
     times.filter(|at| *at <= outage.start + WIDTH && *at < outage.end).fold(outage.start, i64::max)
+}
+
+/// Whether the journeys that decide a total outage had requests in a period, and all of them failed.
+fn is_dark(period: std::ops::Range<i64>, figures: &Figures, scenario: &Scenario) -> bool {
+    let period = period.start as f64..period.end as f64;
+    let journeys = scenario.workload.journeys.iter().filter(|journey| journey.mesh);
+    let requests = journeys.flat_map(|journey| figures.timings(&journey.name));
+    let mut own = requests.filter(|request| period.contains(&request.began)).peekable();
+    own.peek().is_some() && own.all(|request| !request.is_ok)
 }
 
 /// Returns the bucket boundaries at which some view ends a period.

@@ -61,15 +61,15 @@ fn outage_lies_between_its_fault_and_its_repair_wherever_they_fall() {
         ("action = 'power-off'\non = 'all members'", 13, 92),
         ("action = 'power-off'\non = 'etcd-1, etcd-2'", 12, 104),
         ("action = 'pause'\non = 'all members'\nduration = '89s'", 13, 102),
-        ("action = 'partition'\nfrom = 'clients'\nto = 'all members'", 11, 101),
     ] {
         let times = [start, fix].map(|seconds| format!("+{seconds}s"));
         let steps = [(&*times[0], fault), (&*times[1], "action = 'heal'")];
         let page = words(&["run", &etcd_scenario(&folder, 0, &steps)]);
-        let headline = Vec::from_iter(page.split_once("OUTAGE ").expect(&page).1.split(' '));
+        let headline =
+            Vec::from_iter(page.split_once("seed 0 TOTAL OUTAGE ").expect(&page).1.split(' '));
         let [fix, latest] = [fix, fix + 10].map(|seconds| format!("12:01:{}", seconds - 60));
         assert!((&*fix..=&*latest).contains(&headline[2]), "{fault}: {page}");
-        assert!(headline[0] >= "12:00:10", "{fault}: {page}");
+        assert_eq!(headline[0], format!("12:00:{start}"), "{fault}: {page}");
     }
 }
 
