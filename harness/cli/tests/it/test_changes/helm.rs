@@ -74,10 +74,13 @@ fn upgrade_warns_where_helm_fails_or_deletes_an_object() {
             "fails on ConfigMap foreign without --take-ownership",
             "fails on ConfigMap was-hook without --take-ownership",
             "deletes ConfigMap pre, because it has become a hook",
-            "deletes ConfigMap install, because it has become a hook",
+            "deletes ConfigMap install, because it has become a hook; annotate the existing object",
+            "deletes and recreates ConfigMap post, because it has become a hook",
+            "deletes and recreates ConfigMap kept, because it has become a hook",
+            "apart from the objects in the manifests, the upgraded cluster equals",
         ],
     );
-    assert_eq!(ended.output.matches("warning: ").count(), 5, "{}", ended.output);
+    assert_eq!(ended.output.matches("warning: ").count(), 7, "{}", ended.output);
 }
 
 /// The options for an operator that runs in a pod, and hooks that send one request.
@@ -103,6 +106,22 @@ fn failed_install_hook_fails_the_test() {
         test(&[], &[hook], &format!("{} --replay ''", deployed()))
             .assert(1, &[&title, "BackoffLimitExceeded"]);
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn install_hook_that_needs_an_ordinary_object_gets_a_warning() {
+    if !can_run_python() {
+        return;
+    }
+    let mut hook = job("migrate", "pre-install", &["GET", "/version"]);
+    hook["spec"]["template"]["spec"]["containers"][0]["envFrom"] =
+        json!([{ "configMapRef": { "name": "settings" } }]);
+    test(&[], &[config("settings", json!({})), hook], &format!("{} --replay ''", deployed()))
+        .assert(
+            0,
+            &["Helm fails on the pre-install hook Job migrate: it needs ConfigMap settings"],
+        );
 }
 
 #[test]

@@ -92,10 +92,11 @@ impl OperatorTest {
     /// Like [`OperatorTest::install`], but takes parsed manifests.
     pub fn install_manifests(mut self, manifests: Manifests) -> Self {
         let is_deployed = self.case.hosting.is_deployed();
-        let runs_at_upgrade = |it: &&Value| {
-            apimachinery::manifest::hooks(it).is_some_and(|it| it.contains("-upgrade"))
-        };
-        self.case.upgrade_hooks.extend(manifests.objects.iter().filter(runs_at_upgrade).cloned());
+        let hooks = manifests
+            .objects
+            .iter()
+            .filter(|object| apimachinery::manifest::hooks(object).is_some());
+        self.case.hooks.extend(hooks.cloned());
         let objects = manifests
             .objects
             .into_iter()

@@ -144,7 +144,7 @@ fn run_upgrade(trials: &Trials<'_>, old: &Operator) -> RunResult {
 fn judge_upgrade(trials: &Trials<'_>, old: &Operator) -> Result<RunResult, Stop> {
     let (case, resources) = (trials.case, trials.resources());
     let mut oracle = trials.oracle(&resources, trials.fresh(&resources, Variant::Usual)?.state);
-    let installed = [&old.installed.objects, &case.installed.objects, &case.upgrade_hooks];
+    let installed = [&old.installed.objects, &case.installed.objects, &case.upgrade_hooks()];
     oracle.ignore_installed(installed.into_iter().flatten(), &case.namespace().unwrap_or_default());
     let upgraded = &trials.expected.states[0].objects;
     oracle.ignore_retained(input::samples(installed.into_iter().flatten(), upgraded));

@@ -46,7 +46,7 @@ pub(super) fn has_policy(hook: &Value, policy: &str) -> bool {
 }
 
 /// Returns the hooks of a phase in their order.
-fn select(objects: &[Value], phase: &str) -> Vec<Value> {
+pub(super) fn select(objects: &[Value], phase: &str) -> Vec<Value> {
     let hooks = objects.iter().filter(|object| runs_at(object, phase));
     let mut hooks = Vec::from_iter(hooks.cloned());
     hooks.sort_by_cached_key(|it| {

@@ -6,7 +6,7 @@
 //! [`writes`] annotates the history for the report.
 //!
 //! [`changes`] judges each [`spec_change`], and the [`upgrade`] step with its [`hooks`], by [`trials`]: runs that follow
-//! a [`course`]. [`rollouts`] lets these runs converge without nodes.
+//! a [`course`]. [`rollouts`] lets these runs converge without nodes. [`hook_needs`] finds hooks that Helm starts too early.
 
 pub(crate) mod builder;
 mod changes;
@@ -15,6 +15,7 @@ mod course;
 mod director;
 mod excuses;
 mod expected;
+mod hook_needs;
 mod hooks;
 mod rollouts;
 mod single_run;

@@ -119,7 +119,7 @@ impl Stage {
             // Both versions need the same certificate authority, so they are prepared as one list. Null separates them.
             let new = case.installed.objects.iter().filter(|it| hooks(it).is_none());
             objects.push(Value::Null);
-            objects.extend(new.chain(&case.upgrade_hooks).cloned());
+            objects.extend(new.cloned().chain(case.upgrade_hooks()));
         }
         installer::set_namespace(&mut objects, namespace);
         let webhooks = match &pods {

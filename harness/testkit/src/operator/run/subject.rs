@@ -313,7 +313,8 @@ impl Subject for Operator {
     }
 
     fn doubts(&self, expected: &Expected) -> Vec<String> {
-        expected.doubts.iter().map(|it| it.text.clone()).collect()
+        let doubts = expected.doubts.iter().map(|doubt| doubt.text.clone());
+        super::hook_needs::find_unmet(self).into_iter().chain(doubts).collect()
     }
 
     fn identity(&self) -> String {
@@ -330,7 +331,7 @@ impl Subject for Operator {
         serde_json::json!([
             parts,
             self.fields,
-            self.upgrade_hooks,
+            self.upgrade_hooks(),
             installed.install_only,
             replicas,
             nodes,

@@ -110,20 +110,35 @@ fn is_adoptable(stored: &Value) -> bool {
         && annotations["meta.helm.sh/release-namespace"].is_string()
 }
 
-/// Warns if a deleted object is a lasting hook of a fresh installation. The comparison leaves out all manifests.
-fn warn_of_new_hook(stage: &Stage, deleted: &Value) -> Option<String> {
-    let chart = stage.case.installed.objects.iter().chain(&stage.case.upgrade_hooks);
-    let mut new_hooks = chart.filter(|object| manifest::hooks(object).is_some());
-    let hook = new_hooks.find(|hook| describe(hook) == describe(deleted))?;
-    let is_lost = !hooks::runs_at(hook, "post-upgrade")
-        && !hooks::has_policy(hook, "hook-succeeded")
-        && !hooks::is_task(hook);
-    is_lost.then(|| {
-        format!(
-            "the upgrade deletes {}, because it has become a hook; annotate it with helm.sh/resource-policy: keep",
-            describe(deleted)
-        )
-    })
+/// Describes what Helm does to an object of the old release that is now `hook`. The comparison leaves out all manifests.
+///
+/// Helm deletes it in two ways: as an object that `is_dropped` from the release, which the stored object's resource
+/// policy prevents, and by the hook's delete policy, which ignores that annotation.
+fn warn_of_new_hook(hook: &Value, is_dropped: bool) -> Option<String> {
+    let runs_before = hooks::runs_at(hook, "pre-upgrade");
+    let runs_after = hooks::runs_at(hook, "post-upgrade");
+    let obeys_policy = (runs_before || runs_after) && hook["kind"] != DEFINITION;
+    let is_temporary = obeys_policy && hooks::has_policy(hook, "hook-succeeded");
+    let is_deleted_by_policy =
+        is_temporary || (obeys_policy && hooks::has_policy(hook, "before-hook-creation"));
+    if hooks::is_task(hook) || !(is_dropped || is_deleted_by_policy) {
+        return None;
+    }
+    let is_recreated = !is_temporary && (runs_after || !is_dropped);
+    let verb = if is_recreated { "deletes and recreates" } else { "deletes" };
+    let loss = match (KEPT.contains(&text(hook, "/kind")), is_deleted_by_policy) {
+        (false, _) => "",
+        (true, true) => ", and its data is lost",
+        (true, false) => ", and its data is lost (the test keeps it)",
+    };
+    let advice = if is_deleted_by_policy {
+        "a hook's delete policy ignores helm.sh/resource-policy, so keep it an ordinary object"
+    } else if runs_before {
+        "annotate the hook in the new chart with helm.sh/resource-policy: keep"
+    } else {
+        "annotate the existing object with helm.sh/resource-policy: keep, in the old chart or in the cluster"
+    };
+    Some(format!("Helm {verb} {}, because it has become a hook{loss}; {advice}", describe(hook)))
 }
 
 /// Applies the new manifests, and deletes the objects that only the old ones have.
@@ -141,6 +156,8 @@ async fn replace_manifests(stage: &Stage) -> Result<(), String> {
             ));
         }
     }
+    let mut new_hooks = case.hooks.clone();
+    installer::set_namespace(&mut new_hooks, &case.namespace()?);
     for object in hooks::exclude(&stage.installed) {
         if hooks::exclude(&stage.upgrade).any(|new| is_same_object(object, new))
             || !is_in_old_release(stage, object)
@@ -149,22 +166,59 @@ async fn replace_manifests(stage: &Stage) -> Result<(), String> {
         }
         // Helm reads the policy from the cluster, so a hook or the operator can still add it.
         let stored = installer::fetch(&api, object).await?;
-        if stored
-            .is_none_or(|it| it["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep")
-        {
-            continue;
+        let is_dropped = stored.is_some_and(|stored| {
+            stored["metadata"]["annotations"]["helm.sh/resource-policy"] != "keep"
+        });
+        let has_data = KEPT.contains(&text(object, "/kind"));
+        if is_dropped && !has_data {
+            installer::remove(&api, object).await?;
         }
-        match KEPT.contains(&text(object, "/kind")) {
-            true => warnings.push(format!(
+        if let Some(hook) = new_hooks.iter().find(|hook| is_same_object(object, hook)) {
+            warnings.extend(warn_of_new_hook(hook, is_dropped));
+        } else if is_dropped && has_data {
+            warnings.push(format!(
                 "the new manifests lack {}; the test keeps it, but Helm would delete it with its data",
                 describe(object)
-            )),
-            false => {
-                installer::remove(&api, object).await?;
-                warnings.extend(warn_of_new_hook(stage, object));
-            }
+            ));
         }
     }
     stage.warn(warnings);
     Ok(())
+}
+
+#[test]
+fn warning_of_a_new_hook_names_its_fate_and_a_remedy_that_works() {
+    const DEFAULT: &str = "before-hook-creation";
+    const CLAIM: &str = "PersistentVolumeClaim";
+    for (kind, phases, policy, is_dropped, parts) in [
+        ("Secret", "pre-install", DEFAULT, true, &["deletes Secret db,", "in the old chart"][..]),
+        ("Secret", "test", "hook-succeeded", true, &["deletes Secret db,", "in the old chart"]),
+        ("Secret", "pre-install", DEFAULT, false, &[]),
+        ("Secret", "post-upgrade", DEFAULT, true, &["recreates", "ordinary object"]),
+        ("Secret", "post-upgrade", DEFAULT, false, &["recreates", "ordinary object"]),
+        ("Secret", "post-upgrade", "hook-failed", true, &["recreates", "in the old chart"]),
+        ("Secret", "post-upgrade", "hook-succeeded", true, &["deletes Secret", "ordinary object"]),
+        ("Secret", "pre-upgrade", DEFAULT, true, &["deletes Secret", "ordinary object"]),
+        ("Secret", "pre-upgrade", DEFAULT, false, &["recreates", "ordinary object"]),
+        ("Secret", "pre-upgrade", "hook-failed", true, &["deletes Secret", "in the new chart"]),
+        ("Secret", "pre-upgrade", "hook-failed", false, &[]),
+        (
+            CLAIM,
+            "pre-install",
+            DEFAULT,
+            true,
+            &["a hook, and its data is lost (the test keeps it)"],
+        ),
+        (CLAIM, "pre-upgrade", DEFAULT, false, &["recreates", "its data is lost;"]),
+        (DEFINITION, "pre-upgrade", DEFAULT, false, &[]),
+        ("Pod", "pre-install", DEFAULT, true, &[]),
+    ] {
+        let annotations =
+            serde_json::json!({ "helm.sh/hook": phases, "helm.sh/hook-delete-policy": policy });
+        let metadata = serde_json::json!({ "name": "db", "annotations": annotations });
+        let hook = serde_json::json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": {} });
+        let warning = warn_of_new_hook(&hook, is_dropped).unwrap_or_default();
+        assert_eq!(warning.is_empty(), parts.is_empty(), "{hook}: {warning}");
+        assert!(parts.iter().all(|part| warning.contains(part)), "{hook}: {warning}");
+    }
 }

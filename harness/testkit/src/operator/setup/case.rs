@@ -35,8 +35,8 @@ pub struct Operator {
     pub(crate) workload: Vec<Step>,
     /// The version that runs until [`Step::Upgrade`].
     pub(crate) old: Option<Arc<Operator>>,
-    /// The Helm hooks that run at an upgrade.
-    pub(crate) upgrade_hooks: Vec<Value>,
+    /// All hooks of the chart, including those that an installation does not create.
+    pub(crate) hooks: Vec<Value>,
     /// Whether the search changes the fields of the workload's custom resources.
     pub(crate) mutates: bool,
     pub(crate) fields: FieldRules,
@@ -97,7 +97,7 @@ impl Operator {
             outside: Vec::new(),
             workload: Vec::new(),
             old: None,
-            upgrade_hooks: Vec::new(),
+            hooks: Vec::new(),
             mutates: false,
             fields: FieldRules::default(),
             checks: Vec::new(),
@@ -133,6 +133,14 @@ impl Operator {
     pub(crate) fn first_manifests(&self) -> &[Value] {
         let old = self.old.as_deref().filter(|it| !it.installed.objects.is_empty());
         &old.unwrap_or(self).installed.objects
+    }
+
+    /// Returns the hooks that an upgrade runs.
+    pub(crate) fn upgrade_hooks(&self) -> Vec<Value> {
+        let hooks = self.hooks.iter().filter(|hook| {
+            apimachinery::manifest::hooks(hook).is_some_and(|phases| phases.contains("-upgrade"))
+        });
+        hooks.cloned().collect()
     }
 
     /// Returns the host of the old version, if it is of this type.

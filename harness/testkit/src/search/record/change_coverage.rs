@@ -23,7 +23,8 @@ pub struct ChangeCoverage {
     pub fields: BTreeMap<String, FieldResult>,
     /// Why changes were refused or skipped, by field.
     pub reasons: BTreeMap<String, BTreeSet<String>>,
-    /// Whether the upgraded cluster equals a fresh installation. `None` if they were not compared.
+    /// Whether the upgraded cluster equals a fresh installation, apart from the objects in the manifests. `None` if
+    /// they were not compared.
     pub upgrade_passed: Option<bool>,
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
@@ -84,7 +85,7 @@ impl ChangeCoverage {
     pub(crate) fn describe(&self, is_verbose: bool) -> String {
         let mut lines = Vec::from_iter(self.upgrade_passed.map(|is_equal| {
             let verb = if is_equal { "equals" } else { "differs from" };
-            format!("the upgraded cluster {verb} a fresh installation of the new version")
+            format!("apart from the objects in the manifests, the upgraded cluster {verb} a fresh installation of the new version")
         }));
         for (result, label) in [
             (FieldResult::Failed, "with findings"),
