@@ -72,7 +72,7 @@ pub fn run<T: Serialize, E: Into<CliError>>(
     let saved = output::defer(save(&folder(args), file, &json));
     args.json.print(&json, || {
         render(&stored.result) + &terminal::inconclusive_runs(&stored.inconclusive_runs)
-    })?;
+    });
     if let Some(saved) = saved.filter(|_| !args.json.is_printed()) {
         let saved = escape::terminal(&saved.to_string_lossy());
         output::print_message(&format!("written to {saved}\n"));

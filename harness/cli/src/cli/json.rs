@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::args::JsonArgs;
 use super::error::CliError;
-use super::{analysis, output, recorded_run};
+use super::{analysis, guard, output, recorded_run};
 use harness_scenario::Format;
 
 /// The results that no command reads back.
@@ -29,14 +29,17 @@ impl JsonArgs {
     }
 
     /// Prints the usual output or `json`, and writes `json` to its file.
-    pub fn print(&self, json: &str, usual: impl FnOnce() -> String) -> Result<(), CliError> {
+    pub fn print(&self, json: &str, usual: impl FnOnce() -> String) {
+        debug_assert!(
+            guard::is_result(json),
+            "add this result's keys to the guard, or no run can replace it"
+        );
         if !self.is_printed() {
             output::print_result(&usual());
         }
         if let Some(path) = &self.path {
             output::save("--json", path, json.as_bytes());
         }
-        Ok(())
     }
 
     /// As [`JsonArgs::print`], for an object that has no format of its own.
@@ -45,6 +48,7 @@ impl JsonArgs {
         summary: &Value,
         usual: impl FnOnce() -> String,
     ) -> Result<(), CliError> {
-        self.print(&analysis::json(&SUMMARY.stamp(summary))?, usual)
+        self.print(&analysis::json(&SUMMARY.stamp(summary))?, usual);
+        Ok(())
     }
 }

@@ -105,7 +105,7 @@ fn invalid_scenario_file_is_rejected_with_its_line_and_the_allowed_values() {
 
 #[test]
 fn sweep_does_not_overwrite_a_file_of_another_format() {
-    let path = std::env::temp_dir().join(format!("anatomy-{}-notes", std::process::id()));
+    let path = std::env::temp_dir().join(format!("anatomy-{}-notes.log", std::process::id()));
     std::fs::write(&path, "notes\n").expect("a file");
     let out = path.to_string_lossy();
     assert_rejected(

@@ -344,6 +344,7 @@ fn full_artifact_disk_does_not_hide_the_verdict() {
             "{messages}"
         );
         assert_eq!(messages.matches("error: --artifacts").count(), 1, "{messages}");
+        assert_eq!(output.status.code(), Some(2), "{messages}");
     }
     assert!(folder.read("out.json").contains("audited"));
 }

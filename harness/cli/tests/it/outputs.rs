@@ -163,6 +163,7 @@ fn unwritable_output_hides_neither_the_result_nor_the_other_outputs() {
         ("report small.toml --until +5s -o /dev/full --markdown kept", "wrote kept"),
         ("report small.toml --until +5s -o page --picture /dev/full --json=kept", "wrote page"),
         ("sweep small.toml --until +5s --seeds 1 -o kept --json=/dev/full", "1 run"),
+        ("sweep small.toml --until +5s --seeds 1 -o /dev/full --json=kept", "1 run"),
     ] {
         let text = folder.output(line, 2);
         assert!(text.contains("/dev/full: No space left") && text.contains(printed), "{text}");
@@ -172,12 +173,23 @@ fn unwritable_output_hides_neither_the_result_nor_the_other_outputs() {
 }
 
 #[test]
+fn file_with_an_unknown_format_is_not_replaced() {
+    let folder = Folder::new("guard-format");
+    for format in [1, 2] {
+        folder.write("mine.json", &format!(r#"{{"format": {format}, "name": "mine"}}"#));
+        assert_refused(&folder, "run small.toml --events mine.json", "mine.json");
+    }
+}
+
+#[test]
 fn results_of_every_release_are_replaced() {
     let folder = Folder::new("guard-releases");
     let releases = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored"));
     let mut count = 0;
     for release in releases.expect("a directory").flatten() {
-        for name in ["bank.json", "cover.rows", "explanation.json", "finds.json", "sweep.rows"] {
+        let names = "against.json cover.rows explanation.json finds.json interactions.json lattice-total.json \
+                     league.json map.rows odds.json sweep.rows test-error.json test-failed.json test-passed.json";
+        for name in names.split_whitespace() {
             if fs::copy(release.path().join(name), folder.path("old.x")).is_ok() {
                 folder.output("check small.toml --json=old.x", 0);
                 count += 1;

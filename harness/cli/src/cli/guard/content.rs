@@ -9,15 +9,33 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use apimachinery::manifest::decode;
+use harness_scenario::Format;
 use serde_json::Value;
 
 /// The number of bytes that are examined. An event file can have gigabytes.
 const HEAD_MAX: u64 = 16 << 20;
 /// The number of characters in which a result has to identify itself.
 const OPENING_MAX: usize = 64 << 10;
-/// How the results of all releases begin, and a later part of each, in the form of [`outline`].
-const RESULTS: [[&str; 2]; 16] = [
-    [r#"{"format":0"#, ""],
+/// Some keys of each JSON result that has the key `format`. Users' files can have that key too.
+const STAMPED_RESULTS: [&[&str]; 15] = [
+    &["scenario", "seed"],
+    &["scenario", "text"],
+    &["scenario", "target"],
+    &["scenario", "extent"],
+    &["seed", "severity"],
+    &["seed", "drawn"],
+    &["levels", "digest"],
+    &["digest", "same"],
+    &["incomplete", "repeated"],
+    &["candidates"],
+    &["laws"],
+    &["observations"],
+    &["scenarios"],
+    &["seeds"],
+    &["verdict"],
+];
+/// How the other results of all releases begin, and a later part of each, in the form of [`outline`].
+const RESULTS: [[&str; 2]; 17] = [
     [r#"{"scenario":""#, r#"","seed":0,"settings":{"#],
     [r#"{"scenario":""#, r#"","text":""#],
     [r#"{"seed":0,"severity":"#, ""],
@@ -33,12 +51,16 @@ const RESULTS: [[&str; 2]; 16] = [
     ["<svg", r#"class="cluster""#],
     ["<?xml", "<testsuite"],
     ["#", "Asimulatedrun;"],
+    ["**", "Simulatedby`anatomy"],
+    ["**", "manifestsfailwithoutanyfault**"],
 ];
 const DATA_EXTENSIONS: &str =
     "csv htm html json jsonl log md ndjson out pftrace rows svg tmp txt xml";
-/// Parts of names that have a data extension or none, but are configuration.
-const CONFIGURATION_NAMES: [&str; 5] =
-    ["config", "constraints", "justfile", "makefile", "requirements"];
+/// An empty file can matter, such as `__init__.py`. These are listed, because `mktemp` invents other extensions.
+const SOURCE_EXTENSIONS: &str =
+    "c cc cpp cs go h hpp java js jsx kt lua php py pyi rb rs sh tf ts tsx typed";
+/// Parts of the names of `.txt` files that are configuration.
+const CONFIGURATION_NAMES: [&str; 3] = ["config", "constraints", "requirements"];
 /// How source files begin: with markup, a comment, an import or a definition.
 const SOURCE_OPENINGS: [&str; 17] = [
     "<",
@@ -66,10 +88,25 @@ const PROGRAM: &str = "a program";
 const SOURCE: &str = "a source or configuration file";
 
 /// Describes the file at `path` if it must not be replaced.
-pub fn recognise(path: &Path) -> io::Result<Option<&'static str>> {
+pub fn recognise(path: &Path) -> io::Result<Option<String>> {
     let mut head = Vec::new();
     File::open(path)?.take(HEAD_MAX).read_to_end(&mut head)?;
-    Ok(classify(&path.canonicalize()?, &head))
+    let what = classify(&path.canonicalize()?, &head);
+    // A later release's result can have any keys.
+    Ok(what.map(|what| match leading_format(&String::from_utf8_lossy(&head)) {
+        Some(format) if format > Format::OUTCOME.latest() => {
+            format!("{what}, or a result in format {format}, which is newer than this program")
+        }
+        _ => what.to_owned(),
+    }))
+}
+
+/// Returns the value of `format`, if that is the first key of a JSON text.
+fn leading_format(text: &str) -> Option<u32> {
+    let start =
+        text.trim_start_matches(|next: char| next.is_whitespace() || "\u{feff}[{".contains(next));
+    let value = start.strip_prefix("\"format\":")?.trim_start();
+    value.split(|next: char| !next.is_ascii_digit()).next()?.parse().ok()
 }
 
 fn classify(path: &Path, head: &[u8]) -> Option<&'static str> {
@@ -77,23 +114,54 @@ fn classify(path: &Path, head: &[u8]) -> Option<&'static str> {
     if text.starts_with("#!") || head.starts_with(b"\x7fELF") {
         return Some(PROGRAM);
     }
-    let outline = outline(&text);
+    if text.trim().is_empty() {
+        return is_marker(path).then_some(SOURCE);
+    }
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<Value>();
     let json = values.next().and_then(Result::ok).unwrap_or_default();
     let object = json.get(0).unwrap_or(&json);
     if ["apiVersion", "items", "$schema"].iter().any(|key| object.get(key).is_some()) {
         return Some(MANIFEST);
     }
-    let start = outline.strip_prefix('[').unwrap_or(&outline);
-    if ["", "[]", "{}"].contains(&outline.as_str())
-        || object["format"].is_u64()
-        || RESULTS.iter().any(|[first, part]| start.starts_with(first) && start.contains(part))
-    {
+    if is_result(&text) {
         return None;
     }
+    let start = text.trim_start_matches(|next: char| next.is_whitespace() || next == '[');
+    let is_json = start.starts_with(['{', '"']);
     // JSON Lines are a log.
-    let is_json = start.starts_with(['{', '"']) && (json.is_null() || values.next().is_none());
-    by_syntax(&text).or_else(|| by_name(path)).or(is_json.then_some(SOURCE))
+    let is_log = is_json && !json.is_null() && values.next().is_some();
+    by_syntax(&text).or_else(|| by_name(path, is_log)).or((is_json && !is_log).then_some(SOURCE))
+}
+
+/// Returns whether a text is a result of any release, or the beginning of one.
+pub fn is_result(text: &str) -> bool {
+    let outline = outline(text);
+    let start = outline.strip_prefix('[').unwrap_or(&outline);
+    if ["", "[]", "{}"].contains(&outline.as_str())
+        || RESULTS.iter().any(|[first, part]| start.starts_with(first) && start.contains(part))
+    {
+        return true;
+    }
+    let Some(Ok(json)) = serde_json::Deserializer::from_str(text).into_iter::<Value>().next()
+    else {
+        // The result is very long, or its writer was killed.
+        return STAMPED_RESULTS.iter().any(|keys| {
+            let opening = format!(r#"{{"format":0,"{}":"#, keys[0]);
+            start.starts_with(&opening) || opening.starts_with(start)
+        });
+    };
+    let object = json.get(0).unwrap_or(&json);
+    object["format"].is_u64()
+        && STAMPED_RESULTS.iter().any(|keys| keys.iter().all(|key| object.get(key).is_some()))
+}
+
+/// Returns whether an empty file has a purpose, like `__init__.py` or `.gitkeep`.
+fn is_marker(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    match path.extension() {
+        Some(extension) => SOURCE_EXTENSIONS.split(' ').any(|known| extension == known),
+        None => name.starts_with('.') && !name.starts_with(".tmp"),
+    }
 }
 
 /// Returns the beginning of a text without white space, and with `0` for each number.
@@ -109,14 +177,16 @@ fn outline(text: &str) -> String {
     outline
 }
 
-fn by_name(path: &Path) -> Option<&'static str> {
+fn by_name(path: &Path, is_log: bool) -> Option<&'static str> {
     let name = path.file_name()?.to_string_lossy();
     let extension = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_data = match extension.as_str() {
         "toml" => return Some(TOML),
         "yaml" | "yml" => return Some(MANIFEST),
-        // For example `.gitignore`, `Dockerfile` and `CMakeLists.txt`.
-        "" | "txt" => {
+        // Files such as `crontab` and `hosts` have no syntax to recognise.
+        "" => is_log,
+        // For example `CMakeLists.txt`.
+        "txt" => {
             !name.starts_with(|first: char| first == '.' || first.is_uppercase())
                 && !CONFIGURATION_NAMES.iter().any(|part| name.contains(part))
         }
@@ -179,15 +249,32 @@ fn users_files_are_told_from_results() {
         ("index.html", "<!doctype html><title>Shop</title>", Some(SOURCE)),
         ("logo.svg", "<svg/>", Some(SOURCE)),
         ("readme.md", "# Shop\n\nRun `anatomy replay`.", Some(SOURCE)),
+        ("fmt.json", r#"{"format": 1, "name": "mine"}"#, Some(SOURCE)),
+        ("fmt.json", r#"{"name": "mine", "format": 3}"#, Some(SOURCE)),
+        ("fmt.json", r#"[{"format": 1, "scenario": "mine"}]"#, Some(SOURCE)),
+        ("fmt.json", r#"{"format": 1, "name": "mine",}"#, Some(SOURCE)),
+        ("crontab", "* * * * * x", Some(SOURCE)),
+        ("hosts", "127.0.0.1 localhost", Some(SOURCE)),
+        ("authorized_keys", "ssh-ed25519 AAAA", Some(SOURCE)),
+        ("__init__.py", "", Some(SOURCE)),
+        ("mod.rs", "\n", Some(SOURCE)),
+        (".gitkeep", "", Some(SOURCE)),
+        ("tmp.x3Fq9ZkLp0", "", None),
+        (".tmpA1b2C3", "", None),
+        ("out.json", "", None),
+        ("out", "", None),
+        ("rows", r#"{"format":1,"se"#, None),
+        ("rows", r#"{"format":1,"seed":12,"sev"#, None),
         ("out.json", "stale", None),
         ("history.js", "[\n]", None),
         ("old.log", "12:00:01 started\n12:00:02 ended", None),
         ("app.log", "{\"msg\": \"a\"}\n{\"msg\": \"b\"}", None),
         ("client", "#!/bin/sh", Some(PROGRAM)),
         ("empty.toml", "", None),
-        ("out.yaml", r#"{"format": 1, "state": {"apiVersion": "v1"}}"#, None),
+        ("out.yaml", r#"{"format": 1, "verdict": "passed", "state": {"apiVersion": "v1"}}"#, None),
         ("rows", "{\"format\":1}\n{\"form", None),
         ("report.md", "# Outage\n\nA simulated run; the step applied:\n\napiVersion: v1", None),
+        ("comment", "**shop: 1 is worse**\n\nSimulated by `anatomy interactions`.", None),
         ("page", "<!doctype html><title>Outage (simulated)</title>", None),
     ] {
         assert_eq!(classify(name.as_ref(), text.as_bytes()), expected, "{name}");

@@ -15,6 +15,7 @@ use std::path::{Component, Path, PathBuf};
 
 use super::error::CliError;
 use super::request;
+pub use content::is_result;
 
 /// The files that a command reads and writes.
 #[derive(Default)]
@@ -88,7 +89,7 @@ pub fn check_content(option: &str, path: &Path) -> Result<(), CliError> {
         return Ok(());
     }
     let found = content::recognise(path).map_err(|it| request::unwritable(option, path, &it))?;
-    found.map_or(Ok(()), |what| Err(refusal(option, path, what)))
+    found.map_or(Ok(()), |what| Err(refusal(option, path, &what)))
 }
 
 fn refusal(option: &str, path: &Path, what: &str) -> CliError {

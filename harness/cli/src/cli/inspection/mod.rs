@@ -108,7 +108,7 @@ impl Options<'_> {
         };
         let errors = session.finish(result.as_ref().ok());
         for error in errors {
-            output::defer::<()>(Err(CliError::Failed(error)));
+            output::defer::<()>(Err(error));
         }
         let outcome = result?;
         if let (Some(time), None) = (until, &outcome.until) {
@@ -157,16 +157,22 @@ impl Session {
     }
 
     /// Completes the artifacts, and returns all errors.
-    fn finish(&self, outcome: Option<&Outcome>) -> Vec<String> {
+    fn finish(&self, outcome: Option<&Outcome>) -> Vec<CliError> {
         self.view.lock().take();
         let mut errors = std::mem::take(&mut *self.errors.lock());
         if let Some(debugger) = self.debugger.as_ref().filter(|_| errors.is_empty()) {
             errors.extend(debugger.unused());
         }
+        let mut errors = Vec::from_iter(errors.into_iter().map(CliError::Failed));
         if let Some(artifacts) = &self.artifacts {
             let end = self.command.lock().as_ref().map_or(f64::MAX, |it| it.1);
             let timeline = outcome.map(|it| it.timeline.iter().filter(|entry| entry.at < end));
-            errors.extend(artifacts.finish(timeline).err().map(|it| format!("--artifacts: {it}")));
+            errors.extend(
+                artifacts
+                    .finish(timeline)
+                    .err()
+                    .map(|error| CliError::Usage(format!("--artifacts: {error}"))),
+            );
         }
         errors
     }

@@ -102,7 +102,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     if args.analysis.json.is_printed() {
         output::print_message(&summary);
     }
-    args.analysis.json.print(&lines, || summary + "\n" + &table(&scenario, &settings, &results))?;
+    args.analysis.json.print(&lines, || summary + "\n" + &table(&scenario, &settings, &results));
     Ok(0)
 }
 

@@ -97,7 +97,8 @@ impl Results {
                 notice + &terminal::lasting_results(&self.plan.scenario, &findings, quiet)
             }
             None => notice + &terminal::fuzz_results(&self.plan.scenario, &findings),
-        })
+        });
+        Ok(())
     }
 
     /// Saves a failing or inconclusive schedule as a scenario file.

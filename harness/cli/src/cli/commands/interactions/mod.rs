@@ -148,7 +148,7 @@ fn publish(
     }
     let report = args.html.clone().unwrap_or_else(|| directory.join("report.html"));
     let has_report = output::save("--html", &report, render::html(found).as_bytes());
-    args.analysis.json.print(&json, || render::terminal(found))?;
+    args.analysis.json.print(&json, || render::terminal(found));
     if has_report {
         output::print_labelled("report", &report.to_string_lossy());
     }

@@ -38,7 +38,7 @@ pub fn publish(
         output::save("--markdown", path, render::markdown(&comparison).as_bytes());
     }
     let json = analysis::json(&INTERACTIONS.stamp(&comparison))?;
-    args.analysis.json.print(&json, || render::terminal(&comparison))?;
+    args.analysis.json.print(&json, || render::terminal(&comparison));
     if comparison.broken.is_none() && comparison.with(Verdict::Worse).next().is_none() {
         return Ok(0);
     }

@@ -90,10 +90,10 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         .filter(|_| args.json.path.is_some())
         .map(json_line)
         .collect::<Result<String, _>>();
-    args.json.print(&json.map_err(|error| CliError::Failed(error.to_string()))?, || page)?;
+    args.json.print(&json.map_err(|error| CliError::Failed(error.to_string()))?, || page);
     if let Some(error) = write_error {
-        let message = format!("--out {}: some lines are missing: {error}", args.out.display());
-        output::defer::<()>(Err(CliError::Failed(message)));
+        let message = format!("--out {}: {error}; some lines are missing", args.out.display());
+        output::defer::<()>(Err(CliError::Usage(message)));
     }
     if !failures.is_empty() {
         failures.sort();
