@@ -18,7 +18,7 @@ const OUTAGES_MAX: usize = 2;
 const NAMES_MAX: usize = 28;
 /// What the reader must know about the list of [`causes`].
 pub(crate) const CAUSES_NOTE: &str =
-    "are inputs, named by the scenario's author; `anatomy explain` tests them";
+    "according to the scenario's author (an input to the run; `anatomy explain` tests them)";
 
 /// What a verdict leads with.
 #[derive(Clone, Copy, PartialEq)]
@@ -99,11 +99,21 @@ pub(crate) fn summary(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     lines
 }
 
-/// Returns the causes that the author names, if the run has them and anything failed.
+/// Returns the causes that the author names, if the run has them and anything failed. They explain
+/// a failure together, so a run whose settings remove one of them fails for other reasons.
 pub(crate) fn causes(scenario: &Scenario, run: &RunSummary) -> Vec<NamedCause> {
     let has_failed = run.severity != Severity::Ok || !run.violations.is_empty();
+    let settings = &run.key.settings;
+    let conditions = || scenario.causes.iter().flat_map(|cause| &cause.factors);
+    let is_named = |factor: &str| {
+        let level = settings.level(factor);
+        conditions().any(|(name, levels)| name == factor && levels.iter().any(|own| own == level))
+    };
+    if !has_failed || !conditions().all(|(factor, _)| is_named(factor)) {
+        return Vec::new();
+    }
     let mut causes = scenario.causes.clone();
-    causes.retain(|cause| has_failed && cause.is_present(scenario, &run.key.settings, &run.steps));
+    causes.retain(|cause| cause.is_present(scenario, settings, &run.steps));
     for cause in &mut causes {
         let mut factors = scenario.factors.iter();
         if factors.any(|factor| factor.assumption && cause.factors.contains_key(&factor.name)) {
@@ -170,7 +180,7 @@ fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
         let times = outage.times();
         let [start, end] = [times.start, times.end].map(|at| calendar.time_and_day(at as f64));
         let end = if outage.has_ended { &end } else { "the end" };
-        format!("{who}, {start} to {end}: {}", failed(outage.failed, outage.requests))
+        format!("{who}, {start} to {end}: {}", failed_in(outage))
     };
     let mut lines = match &distinct(run.violations.iter().map(|it| &*it.checker))[..] {
         [] => Vec::new(),
@@ -189,6 +199,16 @@ fn losses(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
         (None, _) => lines.push(failed(run.impact.iter().map(|it| it.failed).sum(), requests)),
     }
     lines
+}
+
+/// Formats the failed requests of an outage.
+pub(crate) fn failed_in(outage: &OutagePeriod) -> String {
+    let tally = outage.tally();
+    match tally.requests {
+        Some(requests) => failed(tally.failed, requests),
+        None if tally.failed == 1 => "1 request failed".to_owned(),
+        None => format!("{} requests failed", thousands(tally.failed)),
+    }
 }
 
 /// Formats a number of failed requests.

@@ -13,7 +13,7 @@ use harness_scenario::outcome::{Period, Reference, Severity, StateKind};
 use harness_scenario::{Action, EtcdctlAction, Scenario};
 
 use crate::headline;
-use crate::phases::{self, PhaseStart};
+use crate::phases::{self, Phase, PhaseStart};
 use crate::storyline::{clock, leads, links};
 
 /// The number of lines without a link. The rest are only counted.
@@ -34,7 +34,7 @@ pub(crate) struct Row {
 }
 
 pub(crate) enum Item {
-    Phase(&'static str),
+    Phase(String),
     Row(Row),
 }
 
@@ -47,8 +47,21 @@ pub(crate) struct Timeline {
 
 /// A phase, and the index of the first line after its heading.
 struct Heading {
-    text: &'static str,
+    start: PhaseStart,
     line: usize,
+}
+
+impl Heading {
+    /// A recovery has its time, unless the row above it shows that.
+    fn item(&self, scenario: &Scenario, run: &RunSummary, above: &[Item]) -> Item {
+        let PhaseStart { phase, at } = self.start;
+        let time = clock(scenario, run, at as f64);
+        let is_dated = matches!(above.last(), Some(Item::Row(row)) if row.time == time);
+        match phase {
+            Phase::Recovered if !is_dated => Item::Phase(format!("{} at {time}", phase.heading())),
+            _ => Item::Phase(phase.heading().to_owned()),
+        }
+    }
 }
 
 pub(crate) fn timeline(
@@ -62,7 +75,7 @@ pub(crate) fn timeline(
     let mut next = lines.len();
     for start in phases::starts(periods).into_iter().rev() {
         next = next.min(position(lines, start, patience));
-        headings.insert(0, Heading { text: start.phase.heading(), line: next });
+        headings.insert(0, Heading { start, line: next });
     }
     let lines = split_at_headings(lines, &headings);
     let mut legend = Vec::new();
@@ -121,7 +134,7 @@ fn items(scenario: &Scenario, run: &RunSummary, lines: &[Line], headings: &[Head
     let remarks = remarks(scenario, run, lines);
     for (n, (mut line, remark)) in with_letters(lines).into_iter().zip(remarks).enumerate() {
         while let Some(heading) = headings.next_if(|heading| heading.line == n) {
-            items.push(Item::Phase(heading.text));
+            items.push(heading.item(scenario, run, &items));
         }
         let Some(remark) = remark else { continue };
         if matches!(line.kind, LineKind::InForce | LineKind::Note) && line.at.is_some() {
@@ -150,7 +163,9 @@ fn items(scenario: &Scenario, run: &RunSummary, lines: &[Line], headings: &[Head
             line,
         }));
     }
-    items.extend(headings.map(|heading| Item::Phase(heading.text)));
+    for heading in headings {
+        items.push(heading.item(scenario, run, &items));
+    }
     if unlinked > UNLINKED_MAX {
         let text = format!(
             "and {} without a link",
@@ -223,7 +238,10 @@ fn remarks(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Option<
         }
         remarks[first] = Some(match folded {
             0 => " (assumed)".to_owned(),
-            _ => format!(" (assumed, with {})", crate::terminal::counted(folded, "related step")),
+            _ => format!(
+                " (assumed; {} not shown)",
+                crate::terminal::counted(folded, "related step")
+            ),
         });
     }
     for cause in headline::causes(scenario, run) {

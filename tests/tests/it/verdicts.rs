@@ -101,7 +101,7 @@ fn two_outages_are_two_periods() {
         6,
         &[(30, "power-off", off), (100, "heal", ""), (230, "power-off", off), (320, "heal", "")],
     );
-    let expected = "every journey that needs a quorum below 5 % for 1 min 12 s from 14:00:30 to 14:01:42, \
+    let expected = "every journey that needs a quorum served < 5 % for 1 min 12 s from 14:00:30 to 14:01:42, \
                     and for 1 min 32 s from 14:03:50 to 14:05:22";
     assert_eq!(run.outcome.reasons[0], expected);
     assert_eq!(run.candidates(), [0, 1, 2], "the last `heal` only ends the outage");

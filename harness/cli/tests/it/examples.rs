@@ -6,7 +6,7 @@ fn check(name: &str, link: &str, fix: &str) {
     let file = format!("{}/../../docs/examples/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     prints(&["run", &file], &[link, "alert fires"]);
     let fixed = prints(&["run", &file, "--set", fix], &[]);
-    assert!(!fixed.contains("alert fires") && !fixed.contains("below 50 %"), "{fixed}");
+    assert!(!fixed.contains("alert fires") && !fixed.contains("< 50 %"), "{fixed}");
 }
 
 #[test]

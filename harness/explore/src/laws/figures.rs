@@ -80,8 +80,27 @@ fn of_requests(scenario: &Scenario, outcome: &Outcome) -> Vec<Figure> {
         figures.push(Figure { text: format!(" from {from} to {to}"), views: &LONG_PAGES });
         let text = format!("for {}", describe_duration((times.end - times.start) as f64));
         figures.push(Figure { text, views: &LONG_PAGES });
+        figures.extend(of_failures(outcome, outage));
     }
     figures
+}
+
+/// Counts the requests of the period that is shown, to compare them with both places that show them.
+fn of_failures(outcome: &Outcome, outage: &OutagePeriod) -> [Figure; 2] {
+    let times = outage.times();
+    let own = outcome.journeys.iter().filter(|journey| outage.has_journey(&journey.name));
+    let overlaps =
+        |bucket: &&Bucket| bucket.start < times.end && bucket.start + WIDTH > times.start;
+    let sum = Bucket::sum(own.flat_map(|journey| &journey.buckets).filter(overlaps));
+    let failed = thousands(sum.failed());
+    let is_whole = times.start % WIDTH == 0 && times.end % WIDTH == 0;
+    let listed =
+        if is_whole { format!("{failed} of {}", thousands(sum.requests)) } else { failed.clone() };
+    let told = if is_whole && sum.ok == 0 { format!("all {failed}") } else { listed.clone() };
+    [
+        Figure { text: format!(", {told} request"), views: &LONG_PAGES },
+        Figure { text: format!(": {listed} request"), views: &[MARKDOWN, HTML] },
+    ]
 }
 
 /// Checks each outage's end against its buckets, the steps among its recorded ends, and the tested
@@ -152,13 +171,14 @@ mod tests {
     }
 
     #[test]
-    fn page_with_another_time_breaks_the_law() {
+    fn page_with_another_time_or_count_breaks_the_law() {
         let request = fixtures::request();
         let outcome = fixtures::outcome(&request);
         let mut figures = of_periods(&request.scenario, &outcome);
         figures.extend(of_requests(&request.scenario, &outcome));
         let text = String::from_iter(figures.into_iter().map(|figure| figure.text));
-        for (text, agrees) in [(text.replace("15:13:10", "15:13:00"), false), (text, true)] {
+        let [time, count] = [text.replace("15:13:10", "15:13:00"), text.replace("4,859", "4,858")];
+        for (text, agrees) in [(time, false), (count, false), (text, true)] {
             let pages = [Passage { view: MARKDOWN, text }];
             assert_eq!(views_agree(&request.scenario, &outcome, &pages).is_ok(), agrees);
         }

@@ -249,7 +249,10 @@ impl RunSummary {
             let buckets = self.failed.get(&journey.name).into_iter().flatten();
             buckets.filter(|(start, _)| (journey.start..journey.end).contains(start)).map(|it| it.1)
         });
-        Some(failed.sum()).filter(|failed| !is_gone(*failed, outage))
+        // The story compares the count with the outage's tally, so it needs the same period.
+        let shown = outage.journeys.iter().filter_map(|journey| self.failed.get(&journey.name));
+        let shown = shown.flatten().filter(|(start, _)| outage.bucket_starts().contains(start));
+        (!is_gone(failed.sum(), outage)).then(|| shown.map(|(_, count)| count).sum())
     }
 
     /// Returns a journey's buckets. Empty if an earlier release stored the run.

@@ -145,7 +145,7 @@ fn loss(parts: &[Part], n: usize) -> Sentence {
     };
     sentence(
         Basis::Observed,
-        format!("{}{too}{}{}{more}", part.loss(), part.severity(later), part.how()),
+        format!("{}{too}{}{}{more}", part.loss(), part.severity(), part.how()),
     )
 }
 

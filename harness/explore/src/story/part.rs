@@ -2,16 +2,17 @@
 
 use std::ops::Range;
 
-use super::words::{self, latency, thousands};
+use super::words::{latency, thousands};
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
 use harness_scenario::internal::Calls;
 use harness_scenario::internal::causes::recorded::Recorded;
+use harness_scenario::internal::lists::shorten;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
-    Account, FailureCount, FailureReason, Link, OutagePeriod, Period, Severity, StepOutcome,
+    Account, FailureCount, FailureReason, Link, OutagePeriod, Period, Severity, StepOutcome, Tally,
 };
 use harness_scenario::{Scenario, describe_duration};
 
@@ -91,7 +92,8 @@ impl<'a> Part<'a> {
             if is_slow { format!(", after {}", latency(*seconds)) } else { String::new() }
         };
         let describe = |it: &FailureCount| it.failure.describe_in(self.scenario) + &after(it);
-        let Some(main) = &self.outage.main_failure else { return String::new() };
+        let tally = self.outage.tally();
+        let Some(main) = &tally.main_failure else { return String::new() };
         let count = thousands(main.requests);
         // A single request says nothing about how an outage began.
         let differs = |first: &&FailureCount| first.failure != main.failure && first.requests > 1;
@@ -102,26 +104,28 @@ impl<'a> Part<'a> {
                 thousands(first.requests),
                 describe(first)
             ),
-            None if self.outage.failed == 1 => {
+            None if tally.failed == 1 => {
                 format!("; it {}{}", main.failure.describe_one_in(self.scenario), after(main))
             }
-            None if main.requests == self.outage.failed => format!("; they {}", describe(main)),
+            None if main.requests == tally.failed => format!("; they {}", describe(main)),
             None => format!("; {count} of them {}", describe(main)),
         }
     }
 
     pub fn loss(&self) -> String {
-        let OutagePeriod { failed, requests, .. } = *self.outage;
+        let Tally { failed, requests, .. } = self.outage.tally();
         let Range { start, end } = self.outage.times();
         let until =
             if self.outage.has_ended { self.time(end as f64) } else { "the end".to_owned() };
         let breaks = if self.outage.resumed.is_some() { " with breaks" } else { "" };
-        let share = match failed == requests {
-            true => format!("all {}", words::thousands(failed)),
-            false => format!("{} of {}", words::thousands(failed), words::thousands(requests)),
+        let share = match requests {
+            Some(all) if all == failed => format!("all {}", thousands(failed)),
+            Some(all) => format!("{} of {}", thousands(failed), thousands(all)),
+            None => thousands(failed),
         };
+        let noun = if failed == 1 && requests.is_none() { "request" } else { "requests" };
         format!(
-            "From {}{} to {until}, for {}{breaks}, {share} requests for {} failed",
+            "From {}{} to {until}, for {}{breaks}, {share} {noun} for {} failed",
             self.time(start as f64),
             if self.account().is_some_and(|it| it.is_from_warm_up) {
                 " (and during the warm-up)"
@@ -133,31 +137,39 @@ impl<'a> Part<'a> {
         )
     }
 
-    /// Names the highest severity that the run first reaches in this outage, and not in the `later` one.
-    pub fn severity(&self, later: Option<&Part>) -> String {
-        let period = self.outage.start - WIDTH
-            ..later.map_or(i64::MAX, |it| it.outage.start - WIDTH).min(self.outage.end);
-        let reached = self
-            .run
-            .reached
-            .iter()
-            .filter(|it| [Severity::Partial, Severity::Total].contains(&it.severity));
-        let reached =
-            reached.filter_map(|it| Some((it.severity, it.at.filter(|at| period.contains(at))?)));
-        let Some((severity, at)) = reached.max() else { return String::new() };
-        let own = self.run.periods.iter().copied().filter(|period| period.severity >= severity);
-        let own = Period::join(own).into_iter().find(|period| period.end > at);
+    /// Names the highest severity that its journeys contribute to while it lasts.
+    pub fn severity(&self) -> String {
         let outage = self.outage.times();
-        let times = own.map_or(at..outage.end, |period| period.start..period.end);
-        let from = self.time(times.start as f64);
-        let to = self.time(times.end as f64);
-        let when = match (times.start > outage.start, times.end < outage.end) {
-            (true, true) => format!(" from {from} to {to}"),
-            (true, false) => format!(" from {from}"),
-            (false, true) => format!(" until {to}"),
-            (false, false) => String::new(),
+        let known = &self.scenario.workload.journeys;
+        let own = || known.iter().filter(|journey| self.outage.has_journey(&journey.name));
+        let contributes = |period: &Period| match period.severity {
+            Severity::Total => own().any(|journey| journey.mesh),
+            Severity::Partial => {
+                own().any(|journey| journey.critical)
+                    || known.iter().all(|journey| !journey.critical)
+            }
+            _ => false,
         };
-        format!(", a {} outage{when}", severity.name())
+        let mut periods = self.run.periods.clone();
+        periods.retain(|period| {
+            period.start < outage.end && period.end > outage.start && contributes(period)
+        });
+        let Some(severity) = periods.iter().map(|period| period.severity).max() else {
+            return String::new();
+        };
+        let mut times = Vec::new();
+        for period in periods.iter().filter(|period| period.severity == severity) {
+            let from = self.time(period.start as f64);
+            let to = self.time(period.end as f64);
+            times.push(match (period.start > outage.start, period.end < outage.end) {
+                (true, true) => format!(" from {from} to {to}"),
+                (true, false) => format!(" from {from}"),
+                (false, true) => format!(" until {to}"),
+                (false, false) => String::new(),
+            });
+        }
+        shorten(&mut times, 3, |more| format!(" {more} more times"));
+        format!(", {}{}", severity.noun(), times.join(" and"))
     }
 
     /// Whether one of `names` is the factor or the switch of a step.

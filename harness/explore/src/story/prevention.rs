@@ -37,8 +37,10 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
             let change = changes(scenario, run, found, &[cause], &[]).concat();
             format!("{} {change}", words::thousands(cause.remaining.unwrap_or_default()))
         });
-        let (failed, fewer) =
-            (words::thousands(part.outage.failed), shorten(fewer.collect(), "other counts with"));
+        let (failed, fewer) = (
+            words::thousands(part.outage.tally().failed),
+            shorten(fewer.collect(), "other counts with"),
+        );
         let fewer = (!fewer.is_empty()).then(|| {
             format!(
                 "failed requests in {} period fall from {failed} to {}",

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::Report;
 use super::alerts::Alerts;
 use harness_explore::runs::summary;
-use harness_scenario::outcome::buckets::{Bucket, WIDTH, missed_buckets};
+use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::event_kind::RECONCILED;
 use harness_scenario::outcome::{JourneyOutcome, Period, Severity};
 use harness_scenario::{Outcome, Scenario, SystemKind};
@@ -120,7 +120,7 @@ pub fn impact(report: &Report) -> Impact {
     let journeys = journeys.map(|(journey, lost)| {
         let own = failing().filter(|one| one.name == journey.name);
         let start = own.map(|one| outcome.edges.refine(one.start..one.end).start).min();
-        journey_impact(scenario, &alerts, journey, start, lost.lost_seconds)
+        journey_impact(report, &alerts, journey, start, lost.lost_seconds)
     });
     let complete = outcome.until.is_none() && outcome.stopped_at.is_none();
     Impact {
@@ -189,7 +189,7 @@ pub fn is_monitored(scenario: &Scenario) -> bool {
 }
 
 fn journey_impact(
-    scenario: &Scenario,
+    Report { scenario, outcome, .. }: &Report,
     alerts: &Alerts,
     journey: &JourneyOutcome,
     failing_since: Option<i64>,
@@ -198,14 +198,11 @@ fn journey_impact(
     let known = scenario.workload.journeys.iter().find(|known| known.name == journey.name);
     let objective = objective(scenario, &journey.name);
     let ratios = journey.buckets.iter().filter_map(Bucket::ratio);
-    let missed = missed_buckets(&journey.buckets, objective);
-    let missed: Vec<f64> = missed.into_iter().map(|start| start as f64).collect();
-    let undetected = missed
-        .iter()
-        .flat_map(|start| seconds(*start as i64..*start as i64 + WIDTH))
+    let missed = outcome.edges.missed_seconds(&journey.buckets, objective);
+    let undetected = seconds(missed.iter().copied())
         .filter(|at| !alerts.is_firing(&[journey.name.as_str()], *at))
         .count();
-    let first = failing_since.map(|since| since as f64).or(missed.first().copied());
+    let first = failing_since.or(missed.first().copied()).map(|since| since as f64);
     let fired = alerts.of_journey(&journey.name);
     let detected = first.and_then(|first| fired.iter().find(|(_, until)| *until > first));
     let allowed = Some(1.0 - objective).filter(|allowed| *allowed > 0.0);
@@ -216,7 +213,7 @@ fn journey_impact(
         success: journey.success_ratio,
         depth: 1.0 - ratios.fold(1.0, f64::min),
         lost,
-        missed: (missed.len() as i64 * WIDTH) as f64,
+        missed: missed.len() as f64,
         undetected: is_monitored(scenario).then_some(undetected as f64),
         detected_after: first.zip(detected).map(|(first, (since, _))| (since - first).max(0.0)),
         burn: allowed.map(|allowed| worst_hour(&journey.buckets) / allowed),
@@ -267,7 +264,11 @@ fn mitigated(report: &Report, periods: &[Period], affected: &BTreeSet<&str>) -> 
         scenario.workload.journeys.iter().filter(|it| it.critical || affected.contains(&*it.name))
     {
         let journey = outcome.journeys.iter().find(|journey| journey.name == known.name)?;
-        over = over.max(recovered_at(&journey.buckets, known.objective, from)?);
+        let at = recovered_at(&journey.buckets, known.objective, from)?;
+        // The failures of the bucket in which the outage ends belong to the outage.
+        if at >= last.end + WIDTH {
+            over = over.max(at);
+        }
     }
     Some((over - first.start) as f64)
 }
@@ -294,7 +295,7 @@ fn undetected(periods: &[Period], alerts: &Alerts) -> f64 {
 }
 
 /// Returns the middle of each second, so that a count of them is rounded as the time to detect is.
-fn seconds(period: std::ops::Range<i64>) -> impl Iterator<Item = f64> {
+fn seconds(period: impl Iterator<Item = i64>) -> impl Iterator<Item = f64> {
     period.map(|second| second as f64 + 0.5)
 }
 

@@ -43,7 +43,7 @@ pub struct Curve {
 /// A story line, or the heading of a phase.
 #[derive(Default, Serialize)]
 pub struct Link {
-    pub phase: &'static str,
+    pub phase: String,
     pub marker: Option<char>,
     pub time: String,
     pub depth: usize,
@@ -83,7 +83,7 @@ pub fn opening(report: &Report) -> Opening {
                     matches!(line.kind, LineKind::Step | LineKind::InForce | LineKind::End);
                 let x = line.at.filter(|_| is_marked).and_then(position);
                 Link {
-                    phase: "",
+                    phase: String::new(),
                     marker: x.and_then(|x| marker(&mut markers, x)),
                     time: format!("{day} {time}").trim().to_owned(),
                     depth: line.depth,

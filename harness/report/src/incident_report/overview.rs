@@ -77,7 +77,6 @@ pub fn overview(report: &Report) -> Overview {
             (None, None) => vec!["Every journey met its objective.".to_owned()],
         }
         .into_iter()
-        .chain(other_failures(report, &impact))
         .chain(checks(report))
         .chain(beyond_journeys(report, began))
         .collect(),
@@ -150,7 +149,8 @@ fn figures(
             let mitigated =
                 (is_seen && has_recovered(report, missed)).then_some(missed.to - missed.from);
             let detected = impact::detected_after(report, missed.from);
-            ("Objective missed".to_owned(), missed.journeys[0].1, detected, mitigated)
+            let longest = impact.journeys.iter().map(|journey| journey.missed).fold(0.0, f64::max);
+            ("Objective missed".to_owned(), longest, detected, mitigated)
         }
         None => ("Outage".to_owned(), 0.0, None, None),
     };
@@ -218,15 +218,5 @@ fn escalation(report: &Report, periods: &[Period]) -> String {
     let calendar = &report.scenario.calendar;
     let from = calendar.time_and_day(total.start as f64);
     let to = if total.has_ended { calendar.time(total.end as f64) } else { "the end".to_owned() };
-    format!("From {from} to {to}, {every} failed.")
-}
-
-/// Relates the failed requests of the whole run to those of its outages, if the two counts differ.
-pub fn other_failures(report: &Report, impact: &Impact) -> Option<String> {
-    let inside: u64 = report.outcome.outages().iter().map(|outage| outage.failed).sum();
-    let outages = if impact.outages > 1 { "an outage" } else { "the outage" };
-    (1..impact.failed).contains(&inside).then(|| {
-        let [all, inside, rest] = [impact.failed, inside, impact.failed - inside].map(thousands);
-        format!("Of the run's {all} failed requests, {inside} belong to {outages}, and {rest} failed at other times or in other journeys.")
-    })
+    format!("From {from} to {to}, {every} was down.")
 }

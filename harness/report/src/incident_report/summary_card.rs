@@ -59,11 +59,7 @@ pub struct Card {
 pub fn card(report: &Report) -> Card {
     let Report { scenario, outcome, .. } = report;
     let outage = |it: &OutagePeriod| {
-        format!(
-            "{}: {}",
-            it.describe(&scenario.calendar),
-            crate::headline::failed(it.failed, it.requests)
-        )
+        format!("{}: {}", it.describe(&scenario.calendar), crate::headline::failed_in(it))
     };
     Card {
         severity: outcome.severity.name(),

@@ -42,10 +42,10 @@ pub(super) fn timeline(scenario: &Scenario, outcome: &Outcome, folds: bool) -> S
             };
             for group in fold(&entries, is_rule) {
                 has_folded |= group.len() > 1;
-                line(&mut page, calendar, &folded(calendar, &group), actor_width);
+                line(&mut page, scenario, outcome, &folded(calendar, &group), actor_width);
             }
         } else {
-            entries.iter().for_each(|entry| line(&mut page, calendar, entry, actor_width));
+            entries.iter().for_each(|entry| line(&mut page, scenario, outcome, entry, actor_width));
         }
         if entries.is_empty() {
             let _ = writeln!(page, "  {}", paint(Paint::DIM, "no events"));
@@ -147,7 +147,14 @@ fn shorten(entry: &TimelineEntry, width: usize) -> String {
     format!("{program}…{machine}")
 }
 
-fn line(page: &mut String, calendar: &Calendar, entry: &TimelineEntry, actor_width: usize) {
+fn line(
+    page: &mut String,
+    scenario: &Scenario,
+    outcome: &Outcome,
+    entry: &TimelineEntry,
+    actor_width: usize,
+) {
+    let calendar = &scenario.calendar;
     let actor = shorten(entry, actor_width);
     let indent = 2 + 8 + 2 + actor_width + 2;
     let padding = actor_width - actor.chars().count() + 2;
@@ -157,8 +164,12 @@ fn line(page: &mut String, calendar: &Calendar, entry: &TimelineEntry, actor_wid
     paragraph(page, &first, indent, text);
     let more = entry.because.len().saturating_sub(REASONS_MAX);
     let more = (more > 0).then(|| format!("of {more} more like this"));
+    let step = entry.step.and_then(|n| planned(scenario, outcome.steps.get(n)?));
     for because in entry.because.iter().take(REASONS_MAX).chain(&more) {
-        let first = format!("{:indent$}{} ", "", paint(Paint::DIM, "because"));
+        // The author's description of a step need not be worded as a reason.
+        let label =
+            if step.is_some_and(|step| step.doc == *because) { "note:  " } else { "because" };
+        let first = format!("{:indent$}{} ", "", paint(Paint::DIM, label));
         paragraph(page, &first, indent + 8, because);
     }
 }

@@ -129,6 +129,7 @@ fn overlay(layers: &[Layer], start: i64, end: i64) -> Option<Period> {
 mod tests {
     use std::sync::Arc;
 
+    use super::super::buckets::Bucket;
     use super::super::{Edge, Edges, RunRecord, fixtures};
     use super::*;
 
@@ -160,6 +161,16 @@ mod tests {
         });
         assert_eq!(periods, "partial 60..90 -0, total 90..181 -0");
         assert!(reason.ends_with("for 1 min 31 s from 14:11:30 to 14:13:01"), "{reason}");
+    }
+
+    #[test]
+    fn objective_is_missed_until_the_exact_end() {
+        let buckets = [(50, 10), (60, 3), (70, 0), (80, 10)];
+        let buckets = buckets.map(|(start, ok)| Bucket { start, requests: 10, ok });
+        let edges = Edges { starts: vec![Edge { boundary: 60, at: 63 }], ..ends(80, 107) };
+        assert_eq!(edges.missed_seconds(&buckets, 0.99), BTreeSet::from_iter(63..107));
+        let buckets = [(70, 0), (80, 8)].map(|(start, ok)| Bucket { start, requests: 10, ok });
+        assert_eq!(ends(80, 82).missed_seconds(&buckets, 0.99), BTreeSet::from_iter(70..82));
     }
 
     #[test]

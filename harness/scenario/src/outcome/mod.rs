@@ -57,6 +57,8 @@ pub use failure::{
     Failure, FailureCount, FailurePlace, FailureReason, FailureSeries, FailureTotal, failure_totals,
 };
 pub use journeys::{JourneyOutcome, MissedObjectives};
+#[doc(hidden)]
+pub use outages::Tally;
 pub use outages::{FailingJourney, OutagePeriod};
 pub use phases::{Outage, Phase};
 pub use real_programs::{CANNOT_RUN, ProgramLog, RealPrograms};

@@ -64,10 +64,25 @@ pub struct OutagePeriod {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<Range<i64>>,
+    /// Its counts for those times, if they differ from the ones above.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recount: Option<Tally>,
     /// The states behind its failed requests, if the run recorded them.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
+}
+
+/// The requests of an outage's journeys in the period that the views show.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Tally {
+    /// The failed ones.
+    pub failed: u64,
+    /// All that began in it. Buckets cannot tell this if the period begins or ends inside one.
+    pub requests: Option<u64>,
+    /// The most frequent failure.
+    pub main_failure: Option<FailureCount>,
 }
 
 impl Outage {
@@ -95,6 +110,23 @@ impl OutagePeriod {
         self.exact.clone().unwrap_or(self.start..self.end)
     }
 
+    /// Returns the range of the starts of the buckets that overlap [`Self::times`].
+    #[doc(hidden)]
+    pub fn bucket_starts(&self) -> Range<i64> {
+        let Range { start, end } = self.times();
+        start - start.rem_euclid(WIDTH)..end
+    }
+
+    /// Returns the counts that every view shows.
+    #[doc(hidden)]
+    pub fn tally(&self) -> Tally {
+        self.recount.clone().unwrap_or_else(|| Tally {
+            failed: self.failed,
+            requests: Some(self.requests),
+            main_failure: self.main_failure.clone(),
+        })
+    }
+
     /// Returns the start of the journey that was the last to fail.
     pub fn last_start(&self) -> i64 {
         self.journeys.iter().map(|journey| journey.start).max().unwrap_or(self.start)
@@ -107,6 +139,12 @@ impl OutagePeriod {
         let main = self.resumed.filter(|at| self.end - at > at - self.start);
         (self.last_start().max(main.unwrap_or(i64::MIN)) + WIDTH) as f64
             + scenario.workload.patience.as_secs_f64()
+    }
+
+    /// Returns whether a journey fails in it.
+    #[doc(hidden)]
+    pub fn has_journey(&self, name: &str) -> bool {
+        self.journeys.iter().any(|journey| journey.name == name)
     }
 
     /// Names the journeys: `pay and browse`.
@@ -224,8 +262,9 @@ impl Outcome {
         let is_own = |it: &&Account| {
             it.start == start && journeys.first().is_some_and(|first| first.name == it.journey)
         };
-        OutagePeriod {
+        let outage = OutagePeriod {
             start,
+            recount: None,
             account: self.accounts.iter().find(is_own).cloned(),
             first_failure: self.most_frequent(&journeys, start + WIDTH),
             main_failure: self.most_frequent(&journeys, i64::MAX),
@@ -239,6 +278,23 @@ impl Outcome {
             latency: main.as_ref().map_or(0.0, |total| total.latency),
             failure: main.map(|total| total.failure.clone()),
             journeys,
+        };
+        let recount = Some(self.tally(&outage)).filter(|tally| *tally != outage.tally());
+        OutagePeriod { recount, ..outage }
+    }
+
+    /// Counts each journey of an outage for the whole of it, also while it is above 50 %.
+    fn tally(&self, outage: &OutagePeriod) -> Tally {
+        let Range { start, end } = outage.bucket_starts();
+        let widen = |own: &FailingJourney| FailingJourney { name: own.name.clone(), start, end };
+        let whole = Vec::from_iter(outage.journeys.iter().map(widen));
+        let own = self.journeys.iter().filter(|journey| outage.has_journey(&journey.name));
+        let buckets = own.flat_map(|journey| &journey.buckets);
+        let sum = Bucket::sum(buckets.filter(|bucket| (start..end).contains(&bucket.start)));
+        Tally {
+            failed: sum.failed(),
+            requests: (outage.times().start == start && end % WIDTH == 0).then_some(sum.requests),
+            main_failure: self.most_frequent(&whole, end),
         }
     }
 }
@@ -247,7 +303,7 @@ impl Outcome {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::{RunRecord, StepResult, fixtures};
+    use super::super::{Edge, Edges, RunRecord, StepResult, fixtures};
     use super::*;
 
     /// Returns the outages of ten minutes with a step at each of `steps`.
@@ -293,6 +349,25 @@ mod tests {
         let outcome = Outcome::of(&request, RunRecord { samples, ..RunRecord::default() });
         let span = Outage::spanning(outcome.outage(), &outcome.outages()).expect("outages");
         assert_eq!((span.began, span.ended, span.seconds()), (0, None, 300.0));
+    }
+
+    #[test]
+    fn tally_has_every_failure_of_the_period_and_a_total_only_for_whole_buckets() {
+        let mut request = fixtures::request();
+        Arc::make_mut(&mut request.scenario).workload.journeys = fixtures::journeys();
+        let samples = fixtures::history(0..300, |journey, at| match journey {
+            "pay" => !(60..172).contains(&at),
+            "feed" => !(68..170).contains(&at),
+            _ => true,
+        });
+        let mut outcome = Outcome::of(&request, RunRecord { samples, ..RunRecord::default() });
+        for (at, requests) in [(180, Some(240)), (172, None)] {
+            let ends = vec![Edge { boundary: 170, at }];
+            outcome.set_edges(&request.scenario, Edges { ends, ..Edges::default() });
+            let outage = &outcome.outages()[0];
+            assert_eq!([outage.failed, outage.requests], [210, 210]);
+            assert_eq!(outage.tally(), Tally { failed: 214, requests, main_failure: None });
+        }
     }
 
     #[test]

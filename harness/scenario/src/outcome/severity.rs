@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Edges;
-use super::buckets::{Bucket, MINUTE, Table, WIDTH, missed_buckets};
+use super::buckets::{Bucket, MINUTE, Table};
 use super::periods::{self, Mark};
 use crate::{Calendar, Journey, Scenario, describe_duration};
 
@@ -224,7 +224,7 @@ pub(super) fn judge(
         let when = periods::describe(&periods::spans(&table.starts, marks, edges), calendar);
         reasons.extend(when.map(|when| format!("{what} {when}")));
     };
-    let all_down = format!("{every_journey} below 5 %");
+    let all_down = format!("{every_journey} served < 5 %");
     give(&all_down, &total);
     // A lower severity is a reason only if it adds a bucket to those before it.
     let adds = |marks: &[Mark], known: &[&[Mark]]| {
@@ -232,18 +232,17 @@ pub(super) fn judge(
         (0..marks.len()).any(|n| marks[n] != Mark::Outside && is_new(n))
     };
     if adds(&critical, &[&total]) {
-        give(&format!("{} below 50 %", name_critical(table, journeys)), &critical);
+        give(&format!("{} served < 50 %", name_critical(table, journeys)), &critical);
     }
     if adds(&recurring, &[&total, &critical]) {
         give(&all_down, &recurring);
     }
     let mut missed = Vec::new();
     for (journey, buckets) in journeys.iter().zip(&table.journeys) {
-        let below = missed_buckets(buckets, journey.objective).len();
+        let below = edges.missed_seconds(buckets, journey.objective).len();
         if below > 0 {
             severity = severity.max(Severity::Degraded);
-            let seconds = (below as i64 * WIDTH) as f64;
-            missed.push(format!("{} for {}", journey.name, describe_duration(seconds)));
+            missed.push(format!("{} for {}", journey.name, describe_duration(below as f64)));
         }
     }
     if !missed.is_empty() {
@@ -283,7 +282,7 @@ mod tests {
         assert_eq!(judged(&flapping(20), false), Severity::Degraded);
         assert_eq!(judged(&flapping(30), false), Severity::Partial);
         let reasons = [
-            "the critical journey pay below 50 % with breaks, for 4 min 10 s in all, between 14:10:00 and \
+            "the critical journey pay served < 50 % with breaks, for 4 min 10 s in all, between 14:10:00 and \
              14:14:50",
             "below the objective, in all: pay for 4 min 10 s",
         ];
@@ -304,11 +303,11 @@ mod tests {
             _ => true,
         });
         let later = "and for 1 min 30 s from 14:15:30 to 14:17:00";
-        let total = "every journey through the mesh below 5 % for 1 min 30 s from 14:10:30";
+        let total = "every journey through the mesh served < 5 % for 1 min 30 s from 14:10:30";
         let reasons = [
             format!("{total} to 14:12:00, {later}"),
             format!(
-                "the critical journey pay below 50 % for 2 min from 14:10:00 to 14:12:00, {later}"
+                "the critical journey pay served < 50 % for 2 min from 14:10:00 to 14:12:00, {later}"
             ),
         ];
         assert_eq!(judgement(&samples, false).1[..2], reasons);

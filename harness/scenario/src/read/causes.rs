@@ -16,9 +16,9 @@ tables! {
     #[serde(deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Cause {
         /// A short name, such as `human error`.
-        pub title: String,
+        pub title: Spanned<String>,
         /// One sentence in plain words, with the versions.
-        pub text: String,
+        pub text: Spanned<String>,
         /// The factors that it consists of, each with the level or levels at which it is present.
         /// Without any, every run has the cause.
         #[serde(default)]
@@ -26,8 +26,37 @@ tables! {
     }
 }
 
-/// Checks one cause.
-pub(super) fn cause(written: &Cause, known: &[Factor]) -> Result<NamedCause, Problem> {
+/// Checks all causes.
+pub(super) fn causes(written: &[Cause], known: &[Factor]) -> Result<Vec<NamedCause>, Problem> {
+    let mut causes: Vec<NamedCause> = Vec::new();
+    for next in written {
+        let named = NamedCause {
+            title: words(&next.title, "title")?,
+            text: words(&next.text, "text")?,
+            factors: factors(next, known)?,
+        };
+        if causes.iter().any(|earlier| earlier.title.eq_ignore_ascii_case(&named.title)) {
+            let text =
+                format!("another cause has the title `{}`; choose a different one", named.title);
+            return Err(problem(next.title.span(), text));
+        }
+        causes.push(named);
+    }
+    Ok(causes)
+}
+
+fn words(written: &Spanned<String>, key: &str) -> Result<String, Problem> {
+    match written.get_ref().trim() {
+        "" => Err(problem(written.span(), format!("the {key} of a cause must not be empty"))),
+        text => Ok(text.to_owned()),
+    }
+}
+
+/// Checks the factors of one cause.
+pub(super) fn factors(
+    written: &Cause,
+    known: &[Factor],
+) -> Result<BTreeMap<String, Vec<String>>, Problem> {
     let mut factors = BTreeMap::new();
     for (name, value) in &written.factors {
         let Some(factor) = known.iter().find(|factor| factor.name.get_ref() == name.get_ref())
@@ -51,7 +80,7 @@ pub(super) fn cause(written: &Cause, known: &[Factor]) -> Result<NamedCause, Pro
         }
         factors.insert(name.get_ref().clone(), levels);
     }
-    Ok(NamedCause { title: written.title.clone(), text: written.text.clone(), factors })
+    Ok(factors)
 }
 
 #[cfg(test)]
@@ -88,14 +117,26 @@ mod tests {
     }
 
     #[test]
-    fn included_cause_goes_with_its_factor_or_level() {
-        let count = variant("").expect("a scenario").causes.len();
+    fn blank_or_repeated_words_are_an_error() {
+        for (keys, expected) in [
+            ("title = '', text = 'b'", "the title of a cause must not be empty"),
+            ("title = 'a', text = ' '", "the text of a cause must not be empty"),
+            ("title = 'Empty service ', text = 'b'", "another cause has the title"),
+        ] {
+            let error = variant(&format!("cause = [{{ {keys} }}]")).expect_err(keys);
+            assert!(error.contains(expected) && error.contains("variant.toml"), "{error}");
+        }
+    }
+
+    #[test]
+    fn included_causes_go_with_a_factor_or_level_of_any() {
+        assert_eq!(variant("").expect("a scenario").causes.len(), 2);
         for text in [
             "factor = [{ name = 'linkerd', remove = true }]",
             "factor = [{ name = 'kubernetes', levels = ['1.5', '1.10'] }]",
         ] {
             let scenario = variant(text).expect(text);
-            assert_eq!(scenario.causes.len(), count - 1, "{text}");
+            assert_eq!(scenario.causes, [], "{text}");
             Scenario::parse("saved", "saved.toml", &scenario.source).expect("the merged text");
         }
     }

@@ -119,11 +119,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
         parameters: file.parameters.clone(),
         acts,
         factors,
-        causes: file
-            .cause
-            .iter()
-            .map(|written| super::causes::cause(written, &file.factor))
-            .collect::<Result<_, _>>()?,
+        causes: super::causes::causes(&file.cause, &file.factor)?,
         phases: phases(file, &calendar)?,
         references: references(file, &calendar)?,
         rare_event: file

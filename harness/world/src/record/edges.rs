@@ -47,6 +47,7 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
         let at = recovery.end(&changes, &repairs).floor() as i64;
         edges.ends.extend((at > boundary).then_some(Edge { boundary, at }));
     }
+    edges.ends.extend(cut_off(outcome, scenario, &outages));
     outcome.set_edges(scenario, edges);
     // A step did not end an outage that was already over.
     for outage in outcome.outages_or_degradation(scenario) {
@@ -65,6 +66,17 @@ fn start(outage: &OutagePeriod) -> i64 {
     let steps = first.flat_map(|chain| &chain.links).filter(|link| link.is_action());
     let times = steps.map(|link| link.at.floor() as i64);
     times.filter(|at| *at <= outage.start + WIDTH && *at < outage.end).fold(outage.start, i64::max)
+}
+
+/// Ends an outage with a run that is stopped in it. Its last requests have no result, so the last
+/// bucket can end before that time as well as after it.
+fn cut_off(outcome: &Outcome, scenario: &Scenario, outages: &[OutagePeriod]) -> Option<Edge> {
+    let at = outcome.acts.last().filter(|_| outcome.until.is_some())?.end as i64;
+    let buckets = outcome.journeys.iter().filter_map(|journey| journey.buckets.last());
+    let boundary = buckets.map(|bucket| bucket.start + WIDTH).max()?;
+    let is_open = outages.iter().any(|outage| outage.end == boundary);
+    let is_near = at - boundary <= scenario.workload.patience.as_secs() as i64;
+    (is_open && is_near && at != boundary).then_some(Edge { boundary, at })
 }
 
 /// Whether the journeys that decide a total outage had requests in a period, and all of them failed.

@@ -19,7 +19,7 @@ fn outage_does_not_end_before_its_fix() {
         &words(&["run", "endpoints-null"]),
         &[
             "OUTAGE 14:01:00 to 14:03:00 (2 min), total from 14:01:30",
-            "ROOT CAUSES are inputs",
+            "ROOT CAUSES according to the scenario's author (an input",
             "from [] to null, which breaks linkerd 0.9.1",
             "card-payment",
             "a fallback (Stand-in) approved",
@@ -34,18 +34,20 @@ fn outage_does_not_end_before_its_fix() {
 
 #[test]
 #[ignore = "slow"]
-fn report_dates_the_total_outage_and_relates_its_counts() {
+fn report_has_one_duration_and_one_count() {
     let folder = Folder::new("report-dates");
     let [html, markdown] = ["report.html", "report.md"].map(|name| folder.path(name));
     succeed(&["report", "endpoints-null", "-o", &html, "--markdown", &markdown]);
     let html = folder.read("report.html");
-    assert!(html.contains("From 14:01:30 to 14:03:00, every journey through the mesh failed."));
+    assert!(html.contains("From 14:01:30 to 14:03:00, every journey through the mesh was down."));
     assert!(html.contains("<dt>Outage</dt><dd>2 min</dd>"));
     for page in [html, folder.read("report.md")] {
         for text in [
             "14:01:00 to 14:03:00 (2 min), total from 14:01:30",
             "a total outage from 14:01:30",
-            "431 failed requests, 423 belong to the outage, and 8 failed at other times",
+            "for 2 min, 431 of ",
+            "to 14:03:00: 431 of ",
+            "431 of 1,162 in the whole run",
         ] {
             assert!(page.contains(text), "{text}");
         }
@@ -71,6 +73,21 @@ fn outage_lies_between_its_fault_and_its_repair_wherever_they_fall() {
         assert!((&*fix..=&*latest).contains(&headline[2]), "{fault}: {page}");
         assert_eq!(headline[0], format!("12:00:{start}"), "{fault}: {page}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn outage_lasts_until_the_run_is_stopped() {
+    let folder = Folder::new("stopped-outage");
+    let off = "action = 'power-off'\non = 'etcd-1, etcd-2'";
+    let page =
+        words(&["run", &etcd_scenario(&folder, 0, &[("+13s", off)]), "--until", "12:01:35", "-v"]);
+    let parts = [
+        "to the end (1 min 22 s)",
+        "failed, a total outage;",
+        "for 1 min 22 s from 12:00:13 to 12:01:35",
+    ];
+    assert_in_order(&page, &parts);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! evidence that operators had.
 
 mod analyses;
-mod markup;
+pub(crate) mod markup;
 
 use std::fmt::Write as _;
 
@@ -47,7 +47,7 @@ pub fn markdown(report: &Report, maps: &[RecoveryMap]) -> String {
     let causes = headline::causes(scenario, &run);
     if !causes.is_empty() {
         heading(&mut page, "Named causes");
-        let _ = writeln!(page, "These {}.\n", headline::CAUSES_NOTE);
+        let _ = writeln!(page, "These are the causes {}:\n", headline::CAUSES_NOTE);
         markup::list(
             &mut page,
             causes.iter().map(|cause| format!("{}: {}", cause.title, cause.text)),
@@ -149,8 +149,7 @@ fn add_impact(page: &mut String, report: &Report, card: &summary_card::Card) {
         let _ = writeln!(page, "Over other seeds:\n");
         table(page, &["", ""], card.probabilities.iter().map(pair));
     }
-    let others = overview::other_failures(report, &impact::impact(report));
-    section(page, "Outages", card.outages.iter().cloned().chain(others));
+    section(page, "Outages", card.outages.iter().cloned());
     section(page, "Failed requests", card.failures.iter().cloned());
     if !card.services.is_empty() {
         heading(page, "Services");

@@ -281,8 +281,7 @@ fn overview_describes_the_outage_in_five_sentences_and_four_figures() {
     let overview = with_outage(overview::overview);
     let sentences = [
         "The first alert fired after 1 min 5 s.",
-        "From 15:13:10 to 15:31:00, every journey through the mesh failed.",
-        "Of the run's 9,277 failed requests, 9,139 belong to an outage, and 138 failed at other times or in other journeys.",
+        "From 15:13:10 to 15:31:00, every journey through the mesh was down.",
     ];
     assert_eq!(overview.sentences, sentences);
     // The sample has no recorded states, so its story has two losses, untested steps and the prevention.

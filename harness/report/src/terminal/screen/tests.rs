@@ -81,7 +81,7 @@ TOTAL OUTAGE
   14:11:20 ✓ api retries (from A) ◄─┐ loop
   14:11:21 ✓ └→ dns is full       ──┘
   14:12:10   the surge ends
-RECOVERED
+RECOVERED at 14:12:20
   14:12:50   a clock jumps
 
 ";
@@ -129,7 +129,7 @@ fn recovery_is_partial_while_a_journey_still_fails() {
     let page = top(&Outcome::of(&fixtures::request(), record), &[]);
     let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20\n";
     assert!(page.starts_with(headline), "{page}");
-    assert!(page.contains("TOTAL OUTAGE\nPARTLY RECOVERED\nRECOVERED\n"), "{page}");
+    assert!(page.contains("TOTAL OUTAGE\nPARTLY RECOVERED\nRECOVERED at 14:14:20\n"), "{page}");
 }
 
 #[test]
@@ -141,8 +141,9 @@ fn named_causes_are_listed_only_if_the_run_has_them_and_fails() {
     assert_eq!(listed(&failed), [true, true, true, false], "the mesh was not restarted");
     let factor = Some("mesh-restart".to_owned());
     failed.steps = vec![StepOutcome { factor, taken: true, ..StepOutcome::default() }];
+    assert_eq!(listed(&failed), [true; 4]);
     failed.settings.set(&scenario, "kubernetes=1.5").expect("a level");
-    assert_eq!(listed(&failed), [true, true, false, true]);
+    assert_eq!(listed(&failed), [false; 4], "the other causes do not explain this failure");
     assert_eq!(listed(&outcome(&[(0, 180)], 0..0)), [false; 4]);
 }
 

@@ -116,14 +116,15 @@ impl Sources {
         Ok(file)
     }
 
-    /// Removes the included causes that name a factor or a level which the variant has removed.
+    /// Removes the included causes if the variant has removed a factor or a level of any of them.
     fn drop_stale_causes(&self, document: &mut Document<'_>, file: &mut File) {
         let list = document.root.get_mut().get_mut("cause").map(Spanned::get_mut);
         let Some(toml::de::DeValue::Array(list)) = list else { return };
+        let checked = file.cause.iter().map(|cause| super::causes::factors(cause, &file.factor));
+        let is_stale = checked.filter_map(Result::err).any(|error| self.is_included(&error.span));
         let mut entries = list.to_vec();
         for n in (0..file.cause.len()).rev() {
-            let checked = super::causes::cause(&file.cause[n], &file.factor);
-            if checked.is_err_and(|problem| self.is_included(&problem.span)) {
+            if is_stale && self.is_included(&file.cause[n].title.span()) {
                 entries.remove(n);
                 file.cause.remove(n);
             }
