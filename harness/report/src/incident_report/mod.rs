@@ -21,7 +21,7 @@ mod indicators;
 mod interactions;
 mod latent_bands;
 mod lessons_learned;
-mod markdown;
+pub(crate) mod markdown;
 mod opening;
 mod operations;
 mod overview;

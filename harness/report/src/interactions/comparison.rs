@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use harness_explore::interactions::comparison::{
     Change, ComparedWorkload, Comparison, Contrast, Measurement, Operation, Verdict,
 };
-use harness_scenario::escape;
 use harness_scenario::internal::lists::{distinct, shorten};
 
 use super::finding::Row;
+use crate::incident_report::markdown::markup;
 use crate::terminal::text::{command, paint, paragraph};
 use crate::terminal::{Paint, Table, counted};
 
@@ -80,20 +80,20 @@ pub fn terminal(comparison: &Comparison) -> String {
 
 /// Renders the comparison as a comment for a pull request.
 pub fn markdown(comparison: &Comparison) -> String {
-    let mut page = format!("**{}**\n", plain_text(&headline(comparison)));
+    let mut page = format!("**{}**\n", markup::line(&headline(comparison)));
     if comparison.broken.is_none() {
         let heads = heads();
         let _ = writeln!(page, "\n| {} |\n|{}", heads.join(" | "), "---|".repeat(heads.len()));
         for workload in &comparison.workloads {
-            let cells = Vec::from_iter(cells(workload).iter().map(|cell| plain_text(cell)));
+            let cells = Vec::from_iter(cells(workload).iter().map(|cell| markup::line(cell)));
             let _ = writeln!(page, "| {} |", cells.join(" | "));
         }
         let _ = writeln!(page, "\n{LEGEND} Simulated by `anatomy interactions`.");
     }
     for Section { title, rows } in sections(comparison) {
-        let _ = writeln!(page, "\n#### {}\n", plain_text(&title));
+        let _ = writeln!(page, "\n#### {}\n", markup::line(&title));
         for row in rows {
-            let _ = writeln!(page, "- **{}**: {}", row.label, plain_text(&row.text));
+            let _ = writeln!(page, "- **{}**: {}", row.label, markup::line(&row.text));
         }
     }
     page
@@ -104,18 +104,6 @@ pub fn plain(workload: &ComparedWorkload) -> String {
     let others = workload.experiments.iter().filter(|contrast| !contrast.is_worse).map(result);
     let rows = evidence(workload).into_iter().chain(others);
     rows.map(|row| format!("{}: {}\n", row.label, row.text)).collect()
-}
-
-/// Escapes the characters with a meaning inside a line of Markdown.
-fn plain_text(text: &str) -> String {
-    let mut escaped = String::new();
-    for character in escape::terminal(text).chars() {
-        if "\\`*_<>[]#&~|$@".contains(character) {
-            escaped.push('\\');
-        }
-        escaped.push(character);
-    }
-    escaped
 }
 
 fn heads() -> Vec<&'static str> {
