@@ -99,6 +99,11 @@ pub fn markdown(comparison: &Comparison) -> String {
     page
 }
 
+/// Returns the Markdown for a comparison that has no result.
+pub fn unfinished(reason: &str) -> String {
+    format!("**The comparison did not complete**\n\n{}\n", markup::line(reason))
+}
+
 /// Describes all experiments of a workload in plain text, the worse ones first.
 pub fn plain(workload: &ComparedWorkload) -> String {
     let others = workload.experiments.iter().filter(|contrast| !contrast.is_worse).map(result);

@@ -52,7 +52,10 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     let junit = shop.folder.read("junit.xml");
     assert!(junit.contains(r#"tests="3" failures="1" errors="0" skipped="1""#), "{junit}");
     let markdown = shop.folder.read("comment.md");
-    assert!(markdown.contains("| batch | - | - | - | - | unchecked: not called |"), "{markdown}");
+    assert!(
+        markdown.contains(r"| batch | \- | \- | \- | \- | unchecked: not called |"),
+        "{markdown}"
+    );
     for report in [&page, &junit, &markdown] {
         assert!(report.contains("deployment/front spec.replicas: 3 → 1 (shop.yaml:1)"), "{report}");
     }
@@ -61,7 +64,13 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     assert_ne!(parse(&shop.folder.read("run"))["severity"], "ok");
 
     shop.folder.output(&format!("{CHECK} --against missing.yaml --markdown comment.md"), 2);
-    assert!(shop.folder.read("comment.md").contains("did not complete"));
+    let comment = shop.folder.read("comment.md");
+    assert!(comment.contains("did not complete") && comment.contains("missing.yaml"), "{comment}");
+    for text in ["", "# nothing\n", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}"] {
+        shop.folder.write("empty.yaml", text);
+        let error = shop.folder.output(&format!("{CHECK} --against empty.yaml"), 2);
+        assert!(error.contains("have no workloads"), "{error}");
+    }
 }
 
 #[test]

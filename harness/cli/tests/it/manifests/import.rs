@@ -48,6 +48,7 @@ fn list_of_hosts_is_no_call() {
         let manifest = format!("{}---\n{}", with_web(keys), map.replace("DATA", data));
         for (name, is_call) in [
             ("NO_PROXY", false),
+            ("no_grpc_proxy", false),
             ("nonProxyHosts", false),
             ("cors-allowed-origins", false),
             ("PROXY_URL", true),

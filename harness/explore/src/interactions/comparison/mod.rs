@@ -108,6 +108,10 @@ pub fn compare(
         let why = "--fail-on worse compares manifests, so both versions must have some";
         return Err(SearchError::Invalid(why.to_owned()));
     };
+    if earlier.workloads.is_empty() {
+        let why = "--against: the earlier manifests have no workloads; did the command that renders them fail?";
+        return Err(SearchError::Invalid(why.to_owned()));
+    }
     let pairs = matching::pairs(&earlier, stage);
     let files = changes::Files::of(written);
     let calls = Calls::of(&stage.scenario, &stage.settings);

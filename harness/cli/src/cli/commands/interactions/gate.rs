@@ -124,20 +124,18 @@ fn case(name: String, status: Option<Status>, fail_on: FailOn, text: String) -> 
     Case(name, element, format!(r#" message="{label}: {summary}""#), text)
 }
 
-/// Replaces the reports of an earlier check until this one completes, so that CI never shows a stale pass.
-pub fn invalidate_reports(args: &InteractionsArgs) {
+/// Replaces the reports of an earlier check with the reason why this one has no result, so that CI never shows
+/// a stale pass.
+pub fn invalidate_reports(args: &InteractionsArgs, reason: &str) {
     // A pipe must get only one document.
     let is_file = |path: &&Path| path.is_file() && !path.is_symlink();
     if let Some(path) = args.junit.as_deref().filter(is_file) {
-        output::save("--junit", path, unfinished_junit(&args.scenario).as_bytes());
+        let attributes = r#" message="the check did not complete""#.to_owned();
+        let case =
+            Case(format!("{}: search", args.scenario), "error", attributes, reason.to_owned());
+        output::save("--junit", path, junit::suite(SUITE, &[case], 0.0).as_bytes());
     }
     if let Some(path) = args.markdown.as_deref().filter(is_file) {
-        output::save("--markdown", path, b"**The comparison did not complete**\n");
+        output::save("--markdown", path, render::comparison::unfinished(reason).as_bytes());
     }
-}
-
-fn unfinished_junit(scenario: &str) -> String {
-    let text = "the search did not complete; see its output".to_owned();
-    let case = Case(format!("{scenario}: search"), "error", format!(r#" message="{text}""#), text);
-    junit::suite(SUITE, &[case], 0.0)
 }

@@ -39,7 +39,15 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
             "--fail-on worse has no HTML report; use --markdown".to_owned(),
         ));
     }
-    gate::invalidate_reports(args);
+    gate::invalidate_reports(args, "see the command's output");
+    let result = execute(args, engine, compares);
+    if let Err(error) = &result {
+        gate::invalidate_reports(args, &error.text());
+    }
+    result
+}
+
+fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u8, CliError> {
     let source = harness_scenario::source(&args.scenario)?;
     let scenario = request::scenario(&args.scenario)?;
     let settings = request::settings(&scenario, &args.set)?;

@@ -8,8 +8,8 @@ use super::from_manifests::Application;
 
 /// How the names of settings end that list hosts without calling them, in lower case and without separators: proxy
 /// exceptions, accepted clients and origins, and a certificate's names.
-const HOST_LISTS: &str = "noproxy noproxyhosts noproxylist nonproxyhosts proxybypass bypasslist \
-    excludedhosts allowedhosts alloweddomains trustedhosts trusteddomains trustedproxies allowlist \
+const HOST_LISTS: &str = "noproxy nogrpcproxy noproxyhosts noproxylist nonproxyhosts proxybypass \
+    bypasslist excludedhosts allowedhosts alloweddomains trustedhosts trusteddomains trustedproxies allowlist \
     whitelist blocklist blacklist denylist origins alloworigin allowedorigin corsorigin altnames \
     dnsnames tlssan tlssans certsans extrasans";
 
