@@ -86,7 +86,7 @@ pub fn line(text: &str) -> String {
     let marker = is_marker.then_some(text.len() - after_digits.len());
     let mut escaped = String::new();
     for (n, c) in text.char_indices() {
-        if marker == Some(n) || "\\`*_<>[]#&~|$@".contains(c) {
+        if marker == Some(n) || "\\`*_<>[]#&~|$".contains(c) {
             escaped.push('\\');
         }
         escaped.push(c);

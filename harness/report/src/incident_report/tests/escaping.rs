@@ -1,5 +1,7 @@
 //! Users' text stays text: a real parser finds the same markup, whatever the text is.
 
+use std::sync::LazyLock;
+
 use harness_scenario::escape;
 use harness_scenario::outcome::Violation;
 use proptest::prelude::*;
@@ -195,7 +197,8 @@ proptest! {
         let (markup, title) = render(&text, markdown);
         let line = escape::terminal(&text);
         prop_assert_eq!(title, line.trim());
-        prop_assert_eq!(markup, render("plain", markdown).0);
+        static PLAIN: LazyLock<Vec<String>> = LazyLock::new(|| render("plain", markdown).0);
+        prop_assert_eq!(&markup, &*PLAIN);
     }
 
     #[test]
@@ -203,7 +206,8 @@ proptest! {
     fn html_shows_any_text_as_text(text in text()) {
         let (markup, title) = render(&text, html);
         prop_assert_eq!(title, shown(&text));
-        prop_assert_eq!(markup, render("plain", html).0);
+        static PLAIN: LazyLock<Vec<String>> = LazyLock::new(|| render("plain", html).0);
+        prop_assert_eq!(&markup, &*PLAIN);
     }
 
     #[test]

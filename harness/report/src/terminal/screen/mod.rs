@@ -100,7 +100,8 @@ pub(super) fn top_lines(scenario: &Scenario, run: &RunSummary, lines: &[String])
     paragraph(&mut page, &paint(Paint::HEAD, label), label.len(), headline::CAUSES_NOTE);
     for cause in causes {
         if widest > TITLE_MAX {
-            paragraph(&mut page, "  ", 4, &format!("{}: {}", cause.title, cause.text));
+            let _ = writeln!(page, "  {}", paint(Paint::WARN, &escape::terminal(&cause.title)));
+            paragraph(&mut page, "    ", 4, &cause.text);
         } else {
             let title = format!("  {:widest$}  ", escape::terminal(&cause.title));
             paragraph(&mut page, &paint(Paint::WARN, &title), widest + 4, &cause.text);
