@@ -2,12 +2,13 @@
 
 use std::fmt;
 
-use apimachinery::patch::without_cleared;
+use apimachinery::items;
+use apimachinery::patch::without_nulls;
 use harness_env::Env;
 use harness_sim::World;
 use http::request::Builder;
 use http::{HeaderMap, Method, Request, header};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::service::HttpService;
 
@@ -68,13 +69,20 @@ impl Api {
     pub async fn apply_with(&self, path: &str, object: &Value, force: bool) -> Answer {
         let url = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
         let answer = self.send(Method::PATCH, &url, "apply-patch+yaml", object).await;
-        if !matches!(answer, Err(Refusal { status: Some(422), .. })) {
+        // The schema rejects a null with 422, and a webhook that trips over one causes 500.
+        if !matches!(answer, Err(Refusal { status: Some(422 | 500), .. })) {
             return answer;
         }
         // Plain `kubectl apply` accepts a custom resource with empty YAML keys or emptied maps.
-        let plain = without_cleared(object, &self.get(path).await.unwrap_or_default());
-        if plain == *object {
-            return answer;
+        let plain = without_nulls(object);
+        let stored = self.get(path).await.unwrap_or_default();
+        let mut managers = items(&stored["metadata"]["managedFields"]);
+        let own =
+            managers.find(|entry| entry["manager"] == "kubectl" && entry["operation"] == "Apply");
+        match own.and_then(|entry| clearing_patch(&plain, &entry["fieldsV1"])) {
+            Some(patch) => _ = self.patch(path, &patch).await?,
+            None if plain == *object => return answer,
+            None => {}
         }
         self.send(Method::PATCH, &url, "apply-patch+yaml", &plain).await
     }
@@ -111,4 +119,40 @@ pub(crate) async fn start_idle(world: World, machine: &str, name: &str) -> Env {
         std::future::pending().await
     });
     receiver.await.expect("the process runs until the end")
+}
+
+/// Returns a merge patch that empties the maps and lists which are empty in `applied`, but not in the earlier apply
+/// that set the fields `owned`. A server-side apply would turn them into nulls.
+fn clearing_patch(applied: &Value, owned: &Value) -> Option<Value> {
+    let mut parts = owned.as_object()?.keys().filter(|key| *key != ".");
+    let patch: Map<String, Value> = match applied {
+        Value::Array(list) if list.is_empty() => return parts.next().map(|_| applied.clone()),
+        Value::Object(fields) if fields.is_empty() => parts
+            .filter_map(|key| Some((key.strip_prefix("f:")?.to_owned(), Value::Null)))
+            .collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .filter_map(|(name, value)| {
+                Some((name.clone(), clearing_patch(value, &owned[format!("f:{name}")])?))
+            })
+            .collect(),
+        _ => return None,
+    };
+    (!patch.is_empty()).then_some(Value::Object(patch))
+}
+
+#[test]
+fn only_entries_of_an_earlier_apply_are_cleared() {
+    use serde_json::json;
+
+    let owned = json!({"f:spec": {"f:labels": {".": {}, "f:a": {}}, "f:ports": {"v:80": {}}, "f:size": {}}});
+    for (applied, expected) in [
+        (json!({"labels": {}, "size": 1}), Some(json!({"labels": {"a": null}}))),
+        (json!({"ports": []}), Some(json!({"ports": []}))),
+        (json!({}), Some(json!({"labels": null, "ports": null, "size": null}))),
+        (json!({"labels": {"b": "c"}, "other": {}}), None),
+    ] {
+        let patch = clearing_patch(&json!({"spec": applied}), &owned);
+        assert_eq!(patch.map(|patch| patch["spec"].clone()), expected);
+    }
 }
