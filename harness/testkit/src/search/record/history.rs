@@ -388,7 +388,7 @@ mod tests {
     #[test]
     fn moment_with_a_program_counts_only_the_requests_of_that_program() {
         let mut history =
-            History::new(&"kill@b:PUT x#2, pause PUT x#2".parse().expect("a schedule"));
+            History::new(&"kill@b:PUT x#2, pause@PUT x#2".parse().expect("a schedule"));
         history.programs = [(0, "a".to_owned()), (1, "b".to_owned())].into();
         let faults = [1, 0, 0, 1].map(|replica| {
             let sender = Sender { replica, ..Sender::default() };

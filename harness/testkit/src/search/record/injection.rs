@@ -488,7 +488,7 @@ mod tests {
     fn stored_schedules_keep_their_faults_and_moments() {
         let text = "kill@PATCH configmaps/default/users, lost-answer@POST pods/d/a#2, conflict@PUT leases/d/l, \
                     server-error@GET shop/items/1,2, apiserver-restart@DELETE pods/d/a, partition@PUT a, \
-                    dropped-connections@PUT b, pause POST etcd/etcdserverpb.KV/Txn#3, second-replica@WATCH pods, \
+                    dropped-connections@PUT b, pause@POST etcd/etcdserverpb.KV/Txn#3, second-replica@WATCH pods, \
                     slow-clock@PUT c, expired-lease@PUT d, closed-watch@MESSAGE etcd/etcdserverpb.Watch/Watch, \
                     delayed-watch@ADDED pods/d/a, expired-watch@MODIFIED pods/d/a, stale-cache@DELETED pods/d/a";
         let schedule: Schedule = text.parse().expect("a schedule");
