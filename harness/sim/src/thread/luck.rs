@@ -41,7 +41,7 @@ thread_local! {
     static MACHINES: RefCell<BTreeMap<MachineId, MachineLuck>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Returns the key that replaces that of a flow's stream.
+/// Returns the replacement key for a flow's stream.
 #[inline]
 pub(crate) fn flow_key(stream: u64) -> u64 {
     NETWORK.with(|luck| luck.key(stream))

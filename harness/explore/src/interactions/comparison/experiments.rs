@@ -168,7 +168,7 @@ impl<'l, 'r> Laboratory<'l, 'r> {
             let tasks = [Operation::Kill, Operation::Drain, Operation::PowerOff]
                 .map(|operation| Task { subject, operation });
             let mut others = match self.contrast(Layout::Alone, &tasks) {
-                // Its scheduling rules, or those of other pods, contradict the layout.
+                // The scheduling rules of this pod or another pod contradict the layout.
                 Err(SearchError::Failed(_) | SearchError::Unhealthy(_)) => None,
                 other => other?,
             };
@@ -334,7 +334,7 @@ impl Bench<'_, '_> {
             let settings = catalog.settings([Some(n), lag]).map_err(SearchError::Invalid)?;
             queries.push(RunQuery::new(settings, seed, Extent::FullRun));
         }
-        // `Runner::execute` would replace the estimate for the whole comparison with that of this batch.
+        // `Runner::execute` would replace the estimate for the whole comparison with this batch's estimate.
         let executor = (self.runner.open)(&catalog.scenario).map_err(SearchError::Invalid)?;
         let failure = if self.is_earlier { SearchError::Unhealthy } else { SearchError::Failed };
         let summaries = executor.execute(PHASE, &queries).map_err(failure)?;

@@ -90,7 +90,7 @@ impl Comparison {
     }
 }
 
-/// Compares the manifests of `stage` with those of `options.against`. `written` is the scenario file of `stage`.
+/// Compares the manifests in `stage` and `options.against`. `written` is the scenario file of `stage`.
 ///
 /// # Errors
 /// [`SearchError::Unhealthy`] if the earlier manifests fail without any fault, and [`SearchError::Invalid`] if no
