@@ -3,7 +3,7 @@
 //! After a task of the runtime has been woken, tokio parks once without advancing its clock
 //! ([tokio#8595](https://github.com/tokio-rs/tokio/pull/8595)). That is a third of all parks of an idle run. A run
 //! that refuses `tokio::spawn` therefore keeps its tasks in a [`LocalSet`] and polls them before the runtime parks.
-//! Other runs cannot do so: their tasks must share one queue with those of [`crate::process::foreign_task`].
+//! Other runs cannot, because their tasks and [foreign tasks](crate::process::foreign_task) must share a queue.
 
 use std::any::Any;
 use std::cell::RefCell;

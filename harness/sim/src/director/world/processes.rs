@@ -52,8 +52,8 @@ impl World {
         start_process(machine, name, ip, Series::Main, Box::new(|env| Box::pin(program(env))))
     }
 
-    /// As [`World::start`], but counts the incarnations of `name` apart from those of other starts. The process
-    /// therefore changes no random number of a later one with the same name.
+    /// As [`World::start`], but uses a separate incarnation counter for `name`. The process therefore does not
+    /// change the random streams of a later process with the same name.
     ///
     /// # Panics
     /// If there is no such machine.
