@@ -131,8 +131,12 @@ fn hook_that_races_with_the_rollout_is_named_and_runs_again() {
         return;
     }
     // Only the new version creates this object, and it needs longer than the hook.
-    let new =
-        [job("verify", "post-upgrade", &["GET", "/api/v1/namespaces/default/configmaps/foreign"])];
+    let verify =
+        job("verify", "post-upgrade", &["GET", "/api/v1/namespaces/default/configmaps/foreign"]);
+    // This earlier hook would fail if it ran twice.
+    let unlock =
+        job("unlock", "post-upgrade", &["DELETE", "/api/v1/namespaces/default/configmaps/lock"]);
+    let new = [config("lock", json!({})), unlock, verify];
     let slow = "sh -c 'sleep 30; exec python3 -B python/shares_chart.py'";
     let options = format!(
         "--nodes 1 --install pods/administrator.yaml --image \"operator={slow}\" \
@@ -168,26 +172,49 @@ fn install_hook_may_need_an_earlier_one() {
 
 #[test]
 #[ignore = "slow"]
+fn upgrade_that_empties_a_map_of_a_custom_resource_gets_a_warning() {
+    if !can_run_python() {
+        return;
+    }
+    let [old, new] = [json!({ "roof": "red" }), json!({})].map(|colours| {
+        let map = json!({ "type": "object", "additionalProperties": { "type": "string" } });
+        let schema = json!({ "type": "object", "properties": { "colours": map } });
+        let barn = json!({ "apiVersion": "example.com/v1", "kind": "Barn", "metadata": { "name": "a" }, "colours": colours });
+        [barns(schema), barn]
+    });
+    test(&old, &new, &upgrade_of_commands()).assert(
+        0,
+        &["Helm 4 fails on Barn a without --server-side=false", "equals a fresh installation"],
+    );
+}
+
+fn barns(schema: Value) -> Value {
+    let version = json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } });
+    let names = json!({ "plural": "barns", "kind": "Barn" });
+    json!({
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": { "name": "barns.example.com" },
+        "spec": { "group": "example.com", "scope": "Namespaced", "names": names, "versions": [version] },
+    })
+}
+
+fn upgrade_of_commands() -> String {
+    format!(
+        "--schedules 1 --old-install manifests/farms.yaml --old-install $OLD --old-command '{OPERATOR} a' -- {OPERATOR} a"
+    )
+}
+
+#[test]
+#[ignore = "slow"]
 fn large_definition_belongs_to_the_old_release() {
     if !can_run_python() {
         return;
     }
     // Runs copy a definition of this size into etcd instead of installing it.
-    let [old, new] = ["a", "b"].map(|letter| {
-        let schema = json!({ "type": "object", "description": letter.repeat(60_000) });
-        let version = json!({ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } });
-        let names = json!({ "plural": "barns", "kind": "Barn" });
-        json!({
-            "apiVersion": "apiextensions.k8s.io/v1",
-            "kind": "CustomResourceDefinition",
-            "metadata": { "name": "barns.example.com" },
-            "spec": { "group": "example.com", "scope": "Namespaced", "names": names, "versions": [version] },
-        })
-    });
-    let options = format!(
-        "--schedules 1 --old-install manifests/farms.yaml --old-install $OLD --old-command '{OPERATOR} a' -- {OPERATOR} a"
-    );
-    let ended = test(&[old], &[new], &options);
+    let [old, new] = ["a", "b"]
+        .map(|letter| barns(json!({ "type": "object", "description": letter.repeat(60_000) })));
+    let ended = test(&[old], &[new], &upgrade_of_commands());
     ended.assert(0, &["equals a fresh installation"]);
     assert!(!ended.output.contains("warning"), "{}", ended.output);
 }

@@ -62,17 +62,31 @@ pub(super) fn select(objects: &[Value], phase: &str) -> Vec<Value> {
     hooks
 }
 
-/// Runs the hooks of a phase, such as `pre-upgrade`. The first failure ends the upgrade.
-pub(super) async fn run(stage: &Stage, phase: &str) -> Result<(), Violation> {
-    let hooks = select(&stage.upgrade, phase);
-    for hook in &hooks {
-        run_with_retries(stage, hook).await.map_err(|why| violation(phase, hook, why))?;
+/// The hooks of a phase, such as `pre-upgrade`.
+pub(super) struct Sequence {
+    phase: &'static str,
+    hooks: Vec<Value>,
+    /// The number of hooks that have succeeded.
+    done: usize,
+}
+
+impl Sequence {
+    pub fn new(stage: &Stage, phase: &'static str) -> Self {
+        Sequence { phase, hooks: select(&stage.upgrade, phase), done: 0 }
     }
-    // A later hook can need an earlier one, such as its service account.
-    for hook in hooks.iter().rev().filter(|it| has_policy(it, "hook-succeeded")) {
-        delete(stage, hook).await.map_err(|why| violation(phase, hook, why))?;
+
+    /// Runs the hooks until one fails. Another call continues with that one.
+    pub async fn run(&mut self, stage: &Stage) -> Result<(), Violation> {
+        while let Some(hook) = self.hooks.get(self.done) {
+            run_with_retries(stage, hook).await.map_err(|why| violation(self.phase, hook, why))?;
+            self.done += 1;
+        }
+        // A later hook can need an earlier one, such as its service account.
+        for hook in self.hooks.iter().rev().filter(|it| has_policy(it, "hook-succeeded")) {
+            delete(stage, hook).await.map_err(|why| violation(self.phase, hook, why))?;
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Waits for the install hooks of a phase. One that fails runs again, because it may have needed an earlier one.

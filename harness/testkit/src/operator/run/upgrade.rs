@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::changes::UPGRADE;
 use super::director::{ROLLOUT, TAKEOVER, TICK};
-use super::hooks;
+use super::hooks::{self, Sequence};
 use super::stage::Stage;
 use crate::operator::setup::installer::{self, DEFINITION, describe, is_same_object};
 use crate::operator::setup::manifests::Manifests;
@@ -27,7 +27,7 @@ pub(super) async fn execute(stage: &Stage) -> Result<(), Violation> {
     let Stage { case, world, replicas, .. } = stage;
     stage.history.lock().add_upgrade(world.now());
     check_ownership(stage).await.map_err(cannot_apply)?;
-    hooks::run(stage, "pre-upgrade").await?;
+    Sequence::new(stage, "pre-upgrade").run(stage).await?;
     replace_manifests(stage).await.map_err(cannot_apply)?;
     stage.is_upgraded.store(true, Ordering::Relaxed);
     if stage.pods.is_none() {
@@ -39,7 +39,8 @@ pub(super) async fn execute(stage: &Stage) -> Result<(), Violation> {
         }
     }
     // Without `--wait`, Helm runs these hooks while the rollout is still in progress.
-    let early = hooks::run(stage, "post-upgrade").await;
+    let mut last_hooks = Sequence::new(stage, "post-upgrade");
+    let early = last_hooks.run(stage).await;
     let end = world.now() + ROLLOUT;
     while stage.pods.is_some()
         && world.now() < end
@@ -50,7 +51,7 @@ pub(super) async fn execute(stage: &Stage) -> Result<(), Violation> {
     }
     sleep(TAKEOVER).await;
     if let Err(Violation { title, details, .. }) = early {
-        hooks::run(stage, "post-upgrade").await?;
+        last_hooks.run(stage).await?;
         stage.warn([format!(
             "Helm fails without --wait: during the rollout, {title}: {}",
             details.concat()
@@ -78,6 +79,7 @@ fn is_in_old_release(stage: &Stage, object: &Value) -> bool {
 async fn check_ownership(stage: &Stage) -> Result<(), String> {
     let (api, _no_restart) = stage.installer().await;
     let chart = &stage.case.installed;
+    let namespace = stage.case.namespace()?;
     for object in hooks::exclude(&stage.upgrade) {
         // The Secret of a Certificate is not in the chart.
         let is_added = chart.objects.iter().any(|own| describe(own) == describe(object))
@@ -91,7 +93,9 @@ async fn check_ownership(stage: &Stage) -> Result<(), String> {
         });
         if is_added
             && !is_gone
-            && installer::fetch(&api, object).await?.is_some_and(|stored| !is_adoptable(&stored))
+            && installer::fetch(&api, object)
+                .await?
+                .is_some_and(|stored| !is_adoptable(&stored, &namespace))
         {
             stage.warn([format!(
                 "Helm fails on {} without --take-ownership: it exists, but the old release does not own it",
@@ -102,12 +106,12 @@ async fn check_ownership(stage: &Stage) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns whether an object is marked for a release. The test does not know the release's name.
-fn is_adoptable(stored: &Value) -> bool {
+/// Returns whether an object is marked for a release in a namespace. The test does not know the release's name.
+fn is_adoptable(stored: &Value, namespace: &str) -> bool {
     let annotations = &stored["metadata"]["annotations"];
     stored["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "Helm"
         && annotations["meta.helm.sh/release-name"].is_string()
-        && annotations["meta.helm.sh/release-namespace"].is_string()
+        && annotations["meta.helm.sh/release-namespace"] == namespace
 }
 
 /// Describes what Helm does to an object of the old release that is now `hook`. The comparison leaves out all manifests.
@@ -184,6 +188,16 @@ async fn replace_manifests(stage: &Stage) -> Result<(), String> {
     }
     stage.warn(warnings);
     Ok(())
+}
+
+#[test]
+fn object_of_a_release_in_another_namespace_is_foreign() {
+    let annotations = serde_json::json!({ "meta.helm.sh/release-name": "a", "meta.helm.sh/release-namespace": "shop" });
+    let labels = serde_json::json!({ "app.kubernetes.io/managed-by": "Helm" });
+    let stored =
+        serde_json::json!({ "metadata": { "labels": labels, "annotations": annotations } });
+    assert!(is_adoptable(&stored, "shop"));
+    assert!(!is_adoptable(&stored, "blog"));
 }
 
 #[test]

@@ -60,15 +60,15 @@ impl Api {
         self.send(Method::PATCH, path, format, patch).await
     }
 
-    /// Creates or changes an object as `kubectl apply --server-side --force-conflicts` does.
-    pub async fn apply(&self, path: &str, object: &Value) -> Answer {
-        self.apply_with(path, object, true).await
+    /// Sends one server-side apply. Without `force`, changing a field that another client has set is a conflict.
+    pub async fn apply_once(&self, path: &str, object: &Value, force: bool) -> Answer {
+        let url = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
+        self.send(Method::PATCH, &url, "apply-patch+yaml", object).await
     }
 
-    /// As [`Api::apply`]. Without `force`, changing a field that another client has set is a conflict.
-    pub async fn apply_with(&self, path: &str, object: &Value, force: bool) -> Answer {
-        let url = format!("{path}?fieldManager=kubectl&force={force}&fieldValidation=Strict");
-        let answer = self.send(Method::PATCH, &url, "apply-patch+yaml", object).await;
+    /// Creates or changes an object as `kubectl apply --server-side --force-conflicts` does.
+    pub async fn apply(&self, path: &str, object: &Value) -> Answer {
+        let answer = self.apply_once(path, object, true).await;
         // The schema rejects a null with 422, and a webhook that trips over one causes 500.
         if !matches!(answer, Err(Refusal { status: Some(422 | 500), .. })) {
             return answer;
@@ -84,7 +84,7 @@ impl Api {
             None if plain == *object => return answer,
             None => {}
         }
-        self.send(Method::PATCH, &url, "apply-patch+yaml", &plain).await
+        self.apply_once(path, &plain, true).await
     }
 
     async fn send(&self, method: Method, path: &str, format: &str, body: &Value) -> Answer {

@@ -185,11 +185,13 @@ pub(crate) async fn install(
         let path = format!("{collection}/{}", text(object, "/metadata/name"));
         definitions.extend((object["kind"] == DEFINITION).then(|| path.clone()));
         if applies && object["metadata"]["name"].is_string() {
-            match api.apply_with(&path, object, false).await {
-                Err(Refusal { status: Some(409), message }) => {
-                    let conflicts = Vec::from_iter(message.lines()).join(" ");
+            match api.apply_once(&path, object, false).await {
+                Err(Refusal { status: Some(status @ (409 | 422 | 500)), message }) => {
+                    let flag =
+                        if status == 409 { "--force-conflicts" } else { "--server-side=false" };
+                    let why = Vec::from_iter(message.lines()).join(" ");
                     warnings.push(format!(
-                        "Helm 4 fails on {} without --force-conflicts: {conflicts}",
+                        "Helm 4 fails on {} without {flag}: {why}",
                         describe(object)
                     ));
                     api.apply(&path, object).await
