@@ -35,7 +35,7 @@ const STAMPED_RESULTS: [&[&str]; 15] = [
     &["verdict"],
 ];
 /// How the other results of all releases begin, and a later part of each, in the form of [`outline`].
-const RESULTS: [[&str; 2]; 17] = [
+const RESULTS: [[&str; 2]; 18] = [
     [r#"{"scenario":""#, r#"","seed":0,"settings":{"#],
     [r#"{"scenario":""#, r#"","text":""#],
     [r#"{"seed":0,"severity":"#, ""],
@@ -49,13 +49,13 @@ const RESULTS: [[&str; 2]; 17] = [
     ["<!doctypehtml>", "(simulated)</title>"],
     ["<!doctypehtml>", "anatomyfindings</title>"],
     ["<svg", r#"class="cluster""#],
-    ["<?xml", "<testsuite"],
+    ["<?xml", "?><testsuite"],
     ["#", "Asimulatedrun;"],
     ["**", "Simulatedby`anatomy"],
     ["**", "manifestsfailwithoutanyfault**"],
+    ["**Thecomparisondidnotcomplete**", ""],
 ];
-const DATA_EXTENSIONS: &str =
-    "csv htm html json jsonl log md ndjson out pftrace rows svg tmp txt xml";
+const DATA_EXTENSIONS: &str = "csv htm html json jsonl log ndjson out pftrace rows svg tmp txt xml";
 /// An empty file can matter, such as `__init__.py`. These are listed, because `mktemp` invents other extensions.
 const SOURCE_EXTENSIONS: &str =
     "c cc cpp cs go h hpp java js jsx kt lua php py pyi rb rs sh tf ts tsx typed";
@@ -123,13 +123,19 @@ fn classify(path: &Path, head: &[u8]) -> Option<&'static str> {
     if ["apiVersion", "items", "$schema"].iter().any(|key| object.get(key).is_some()) {
         return Some(MANIFEST);
     }
+    // An empty values file is `{}`.
+    if ["[]", "{}"].contains(&text.trim()) && by_name(path, false) == Some(MANIFEST) {
+        return Some(MANIFEST);
+    }
     if is_result(&text) {
         return None;
     }
     let start = text.trim_start_matches(|next: char| next.is_whitespace() || next == '[');
     let is_json = start.starts_with(['{', '"']);
-    // JSON Lines are a log.
-    let is_log = is_json && !json.is_null() && values.next().is_some();
+    // JSON Lines are a log, even if the second line is cut off.
+    let has_second =
+        values.next().is_some_and(|second| second.map_or_else(|error| error.is_eof(), |_| true));
+    let is_log = is_json && !json.is_null() && has_second;
     by_syntax(&text).or_else(|| by_name(path, is_log)).or((is_json && !is_log).then_some(SOURCE))
 }
 
@@ -253,6 +259,14 @@ fn users_files_are_told_from_results() {
         ("fmt.json", r#"{"name": "mine", "format": 3}"#, Some(SOURCE)),
         ("fmt.json", r#"[{"format": 1, "scenario": "mine"}]"#, Some(SOURCE)),
         ("fmt.json", r#"{"format": 1, "name": "mine",}"#, Some(SOURCE)),
+        ("tsconfig.json", "{\"strict\": true}\n// note", Some(SOURCE)),
+        ("package.json", r#"{"name": "app"}}"#, Some(SOURCE)),
+        ("values.yaml", "{}\n", Some(MANIFEST)),
+        ("phpunit.xml", "<?xml version='1.0'?>\n<phpunit><testsuites><testsuite/>", Some(SOURCE)),
+        ("junit.xml", "<?xml version='1.0'?>\n<testsuites><testsuite/>", None),
+        ("README.md", "[![CI](badge.svg)](ci)", Some(SOURCE)),
+        ("notes.md", "The shop has two services.", Some(SOURCE)),
+        ("comment", "**The comparison did not complete**\n\nwhy", None),
         ("crontab", "* * * * * x", Some(SOURCE)),
         ("hosts", "127.0.0.1 localhost", Some(SOURCE)),
         ("authorized_keys", "ssh-ed25519 AAAA", Some(SOURCE)),
