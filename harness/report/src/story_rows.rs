@@ -244,7 +244,10 @@ fn remarks(scenario: &Scenario, run: &RunSummary, lines: &[Line]) -> Vec<Option<
             ),
         });
     }
-    for cause in headline::causes(scenario, run) {
+    // A step is only a part of a cause that has several factors.
+    for cause in
+        headline::causes(scenario, run).into_iter().filter(|cause| cause.factors.len() == 1)
+    {
         let first = factors
             .iter()
             .position(|name| name.is_some_and(|name| cause.factors.contains_key(name)));

@@ -65,6 +65,17 @@ fn service_that_begins_a_journey_needs_replicas_only_to_be_scaled() {
 }
 
 #[test]
+fn every_built_in_incident_names_its_causes() {
+    let names = crate::BUILT_IN.iter().map(|(name, _)| *name);
+    let incidents = Vec::from_iter(names.filter(|name| name.contains("-20")));
+    assert!(incidents.contains(&"monzo-2017"));
+    for name in incidents {
+        let scenario = crate::source(name).expect(name).parse().expect(name);
+        assert!(!scenario.causes.is_empty(), "{name}");
+    }
+}
+
+#[test]
 fn built_in_scenario_has_the_factors_and_acts_of_the_incident() {
     let scenario = monzo();
     let factors: Vec<_> = scenario.factors.iter().map(|f| (&*f.name, f.levels.join("|"))).collect();
