@@ -38,7 +38,7 @@ pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scena
                 | Action::Object(_),
                 StepResult::Unfinished,
             ) => {
-                if let Some(why) = volume_wait(step, events, scenario) {
+                if let Some(why) = volume_wait(step, &planned.action, events, scenario) {
                     step.why += &format!("; a new pod cannot start ({why})");
                 }
             }
@@ -63,12 +63,16 @@ pub(crate) fn correct_results(steps: &mut [StepOutcome], events: &[Event], scena
 /// Returns why a pod that began to wait for a volume during a step never started.
 fn volume_wait<'e>(
     step: &StepOutcome,
+    action: &Action,
     events: &'e [Event],
     scenario: &Scenario,
 ) -> Option<&'e String> {
+    let workload = action.service().and_then(|service| scenario.manifests.workload(service));
+    let prefix = workload.map(|own| format!("{}/{}-", own.namespace, own.name)).unwrap_or_default();
     let mut waits = events.iter().filter(|event| {
         event.kind == POD_MOUNT_FAILED
             && event.fields.contains_key("attached_to")
+            && event.fields.get("pod").is_some_and(|pod| pod.starts_with(&prefix))
             && scenario.calendar.offset_of(harness_env::WallTime(event.wall)) >= step.decided_at()
     });
     let wait = waits.rfind(|wait| {
