@@ -136,7 +136,8 @@ fn assert_layered(module: &str, prefix: &str) {
             let text = Vec::from_iter(code).join("\n");
             assert!(!text.contains("super::super::"), "{}: use `crate::`", file.display());
             let is_top = file == source.join(folder).join("mod.rs");
-            let above = text.split("\nuse super::").skip(1).filter(|_| is_top);
+            let outside_tests = text.split("mod tests {").next().unwrap_or_default();
+            let above = outside_tests.split("super::").skip(1).filter(|_| is_top);
             for path in text.split(prefix).skip(1).chain(above) {
                 let used = path.split(|it: char| !it.is_alphanumeric() && it != '_').next();
                 let used = used.unwrap_or_default();
