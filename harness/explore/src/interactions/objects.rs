@@ -1,6 +1,6 @@
 //! Reads the objects of a scenario, and puts other objects in their place.
 
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::internal::manifests::Manifests;
 use harness_scenario::{Scenario, Source};
 use serde_json::{Value, json};
 use toml::Table;
@@ -28,12 +28,6 @@ pub(super) fn identity(object: &Value) -> Value {
     json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": metadata })
 }
 
-pub(super) fn defines(object: &Value, workload: &InstalledWorkload) -> bool {
-    object["kind"] == workload.kind
-        && object["metadata"]["name"] == workload.name
-        && object["metadata"]["namespace"] == workload.namespace
-}
-
 /// Returns the objects in an order that does not depend on their files, with the workloads last.
 ///
 /// The order keeps what a scenario derives from it: the first of two workloads with one name gives its name to a
@@ -42,7 +36,7 @@ pub(super) fn sorted(manifests: &Manifests) -> Vec<Value> {
     let mut objects = manifests.objects.clone();
     objects.sort_by_cached_key(|object| {
         let name = text(&object["metadata"]["name"]).to_owned();
-        if manifests.workloads.iter().any(|workload| defines(object, workload)) {
+        if manifests.workloads.iter().any(|workload| workload.is_defined_by(object)) {
             return (true, false, name, String::new());
         }
         let key = Some(format!("{}/{name}", text(&object["metadata"]["namespace"])));
@@ -71,6 +65,8 @@ fn placeholders(scenario: &Scenario) -> String {
 pub(super) struct Entries {
     pub paths: Vec<String>,
     pub inline: Vec<String>,
+    /// The number of inline entries before the first path.
+    first_path: usize,
     pub is_literal: bool,
 }
 
@@ -83,10 +79,12 @@ impl Entries {
             one => Vec::from_iter(one),
         };
         let entries = values.into_iter().filter_map(|value| value.as_str().map(str::to_owned));
-        let (inline, paths) =
-            entries.partition(|entry| entry.contains('\n') || entry.trim_start().starts_with('{'));
+        let is_inline =
+            |entry: &String| entry.contains('\n') || entry.trim_start().starts_with('{');
+        let first_path = entries.clone().take_while(is_inline).count();
+        let (inline, paths) = entries.partition(is_inline);
         let is_literal = table.get("literal-manifests") == Some(&toml::Value::Boolean(true));
-        Entries { paths, inline, is_literal }
+        Entries { paths, inline, first_path, is_literal }
     }
 }
 
@@ -99,7 +97,8 @@ pub(super) fn read_instead(
 ) -> Result<Manifests, String> {
     let entries = Entries::of(written);
     let mut texts = if entries.paths.is_empty() { Vec::new() } else { entries.inline };
-    texts.push(given.to_owned());
+    // A later entry overrides an object of an earlier one.
+    texts.insert(entries.first_path.min(texts.len()), given.to_owned());
 
     let mut table = current.source_table();
     table.retain(|key, _| FRAME_KEYS.contains(&key));

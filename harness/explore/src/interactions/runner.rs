@@ -36,6 +36,7 @@ pub(super) struct Experiment<'e> {
 }
 
 /// The runs of an experiment: first with the stage's seed, and then with fresh seeds.
+#[derive(Clone)]
 pub(super) struct Sample {
     pub runs: Vec<Arc<RunSummary>>,
     pub losses: Vec<f64>,

@@ -294,14 +294,22 @@ impl Stage {
 impl Catalog<'_> {
     /// Returns the settings of the run that has these candidates in the first and the second position.
     pub fn settings(&self, candidates: [Option<usize>; 2]) -> Result<Settings, String> {
+        self.settings_at(candidates, [self.stage.time(0), self.stage.time(1)])
+    }
+
+    /// As [`Catalog::settings`], with each position's start in seconds from the start of the last act.
+    pub fn settings_at(
+        &self,
+        candidates: [Option<usize>; 2],
+        starts: [f64; 2],
+    ) -> Result<Settings, String> {
         let (act, mut settings) = (last_act(&self.scenario), self.settings.clone());
         let added = &act.steps[last_act(&self.stage.scenario).steps.len()..];
-        for (position, index) in candidates.into_iter().enumerate() {
+        for (index, start) in candidates.into_iter().zip(starts) {
             let Some(index) = index else { continue };
             let before: usize = self.candidates[..index].iter().map(|it| it.steps.len()).sum();
             for ((delay, _), step) in self.candidates[index].steps.iter().zip(&added[before..]) {
-                let at =
-                    act.starts.plus(Duration::from_secs_f64(self.stage.time(position) + delay));
+                let at = act.starts.plus(Duration::from_secs_f64(start + delay));
                 let change = Change { at, effect: Effect::Now(step.switch()) };
                 settings = settings.then(&self.scenario, &change).map_err(|it| it.to_string())?;
             }

@@ -90,6 +90,9 @@ pub fn markdown(comparison: &Comparison) -> String {
         }
         let _ = writeln!(page, "\n{LEGEND} Simulated by `anatomy interactions`.");
     }
+    for warning in &comparison.warnings {
+        let _ = writeln!(page, "\n**Warning**: {}", markup::line(warning));
+    }
     for Section { title, rows } in sections(comparison) {
         let _ = writeln!(page, "\n#### {}\n", markup::line(&title));
         for row in rows {
@@ -197,9 +200,11 @@ fn names_and_reasons_stay_text_in_markdown() {
         seed: 0,
         broken: Some("a | b\n# [c](d)".to_owned()),
         workloads: Vec::new(),
+        warnings: vec!["<i>db</i> loses data".to_owned()],
     };
     let page = markdown(&comparison);
     assert!(page.starts_with(r"**\<b\>shop\</b\>: the current manifests fail"), "{page}");
+    assert!(page.contains(r"**Warning**: \<i\>db\</i\> loses data"), "{page}");
     let last = page.lines().last().expect("a line");
     assert!(last.starts_with(r"- **why**: a \| b") && last.ends_with(r"\# \[c\](d)"), "{page}");
 }

@@ -1,5 +1,6 @@
 //! `--fail-on worse`: regressions fail, and changes that mean nothing do not.
 
+use harness_env::Rng;
 use serde_json::{Value, json};
 
 use super::application::{Application, budget, deployment};
@@ -40,7 +41,8 @@ fn regressions(result: &Value) -> Vec<String> {
 #[test]
 #[ignore = "slow"]
 fn fewer_replicas_fail_with_the_field_in_every_report() {
-    let batch = deployment("batch", 1);
+    let mut batch = deployment("batch", 1);
+    batch[0]["spec"]["template"]["spec"]["containers"][0]["image"] = json!("postgres:17");
     let shop = application(&[deployment("web", 3), batch.clone()].concat(), &["web"]);
     // Neither the new name nor --only may hide it.
     shop.change(&[deployment("front", 1), batch].concat(), &["front"]);
@@ -58,6 +60,7 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     );
     for report in [&page, &junit, &markdown] {
         assert!(report.contains("deployment/front spec.replicas: 3 → 1 (shop.yaml:1)"), "{report}");
+        assert!(report.contains("has no persistent volume for its data"), "{report}");
     }
     let replay = result["workloads"][0]["experiments"][3]["replay"].as_str().expect("a command");
     shop.folder.output(&format!("{} --json run", replay.trim_start_matches("anatomy ")), 0);
@@ -76,20 +79,46 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
 #[test]
 #[ignore = "slow"]
 fn shuffled_renamed_and_labelled_objects_pass() {
-    let shop = application(&[deployment("web", 2), deployment("api", 1)].concat(), &["web", "api"]);
-    for seed in 0..2 {
-        let name = ["a-front", "z-front"][seed];
-        let mut objects =
-            [deployment(name, 2), deployment("api", 1), deployment("docs", 2)].concat();
+    let mut api = deployment("api", 1);
+    api[0]["kind"] = json!("StatefulSet");
+    let shop = application(&[deployment("web", 2), api.clone()].concat(), &["web", "api"]);
+    for (seed, name) in ["a-front", "z-front"].into_iter().enumerate() {
+        let mut objects = [deployment(name, 2), api.clone(), deployment("docs", 2)].concat();
         for object in &mut objects {
             object["metadata"]["labels"]["team"] = json!("shop");
+            if let Some(template) = object.pointer_mut("/spec/template") {
+                template["metadata"]["labels"]["team"] = json!("shop");
+            }
         }
-        objects.rotate_left(2 * seed + 1);
+        Rng::from_key(seed as u64).shuffle(&mut objects);
         shop.change(&objects, &[name, "api"]);
         let (page, result) = compare(&shop, &format!("--seed {seed}"), 0);
         assert!(page.contains("nothing is worse in 2 compared workloads"), "{page}");
         assert_eq!(result["workloads"][2]["verdict"], "new");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn wait_for_a_volume_does_not_magnify_a_small_change() {
+    let with_pre_stop = |seconds: u32| {
+        let mut web = deployment("web", 1);
+        web[0]["spec"]["strategy"] = json!({ "type": "Recreate" });
+        let pod = &mut web[0]["spec"]["template"]["spec"];
+        pod["volumes"] =
+            json!([{ "name": "files", "persistentVolumeClaim": { "claimName": "files" } }]);
+        pod["containers"][0]["volumeMounts"] = json!([{ "name": "files", "mountPath": "/files" }]);
+        pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"] = json!(seconds);
+        web.push(json!({
+            "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "files" },
+            "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
+        }));
+        web
+    };
+    // The longer hook ends just after one of the kubelet's status reports, instead of just before it.
+    let shop = application(&with_pre_stop(9), &["web"]);
+    shop.change(&with_pre_stop(11), &["web"]);
+    compare(&shop, "", 0);
 }
 
 #[test]
@@ -206,6 +235,16 @@ fn new_undeclared_port_does_not_pass() {
             .output(&format!("{CHECK} --against before.yaml"), 2)
             .contains("now uses port 8081")
     );
+}
+
+#[test]
+fn one_file_in_place_of_several_gets_a_warning() {
+    let shop = application(&deployment("web", 1), &["web"]);
+    shop.folder.write("budget.yaml", &budget("web", 1).to_string());
+    shop.folder.write("empty.yaml", "");
+    super::replace(&shop.folder, "shop.toml", "'shop.yaml'", "['shop.yaml', 'budget.yaml']");
+    let page = shop.folder.output(&format!("{CHECK} --against empty.yaml"), 2);
+    assert!(page.contains("replaces all of shop.yaml, budget.yaml"), "{page}");
 }
 
 #[test]

@@ -120,6 +120,11 @@ impl Earlier {
         Ok(Earlier { scenario: None, cases: Vec::new(), input: None, manifests })
     }
 
+    /// Returns the paths in the scenario `written` that [`Earlier::of_manifests`] replaces.
+    pub fn replaced_paths(written: &Source) -> Vec<String> {
+        objects::Entries::of(written).paths
+    }
+
     /// Whether it has the earlier manifests, without which nothing can be called new or worse.
     pub fn has_scenario(&self) -> bool {
         self.input.is_some() || self.manifests.is_some()

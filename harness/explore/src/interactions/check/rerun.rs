@@ -21,6 +21,9 @@ pub struct Recheck {
     pub loss_now: Option<f64>,
     /// Why it has this status, or what still fails.
     pub reason: Option<String>,
+    /// Whether its operation gives up now, whatever it loses.
+    #[serde(skip)]
+    pub is_blocked: bool,
 }
 
 /// Reruns a finding with its own seed and timing, whatever the options of this search are.
@@ -30,15 +33,25 @@ pub(in crate::interactions) fn rerun(
     case: &Case,
 ) -> Result<Recheck, SearchError> {
     let stage = &Stage::new(&current.source, &current.settings, case.seed, case.timing)?;
-    let not_run =
-        Recheck { case: case.clone(), status: Status::CannotRun, loss_now: None, reason: None };
+    let not_run = Recheck {
+        case: case.clone(),
+        status: Status::CannotRun,
+        loss_now: None,
+        reason: None,
+        is_blocked: false,
+    };
     let candidates = match candidates_of(stage, case) {
         Ok(candidates) => candidates,
         Err(why) => return Ok(Recheck { reason: Some(why), ..not_run }),
     };
     let experiment = Experiment { stage, candidates: &candidates, threshold: case.threshold };
     let mut sample = runner.sample("rerunning earlier findings", experiment)?;
-    if !sample.ever_fails() {
+    if sample.ever_fails() {
+        // The loss stays that of the window, like the earlier loss that it is compared with.
+        let mut extended = sample.clone();
+        runner.finish(experiment, &mut extended)?;
+        sample.blocked = extended.blocked;
+    } else {
         runner.finish(experiment, &mut sample)?;
     }
     let (status, reason) = if sample.ever_fails() {
@@ -54,7 +67,8 @@ pub(in crate::interactions) fn rerun(
     } else {
         (Status::CannotRun, Some("its steps have no effect".to_owned()))
     };
-    Ok(Recheck { status, reason, loss_now: Some(sample.loss()), ..not_run })
+    let is_blocked = sample.blocked.is_some();
+    Ok(Recheck { status, reason, loss_now: Some(sample.loss()), is_blocked, ..not_run })
 }
 
 /// Describes the worst run. An edit moves pods, so it can fail for another reason than the finding did.

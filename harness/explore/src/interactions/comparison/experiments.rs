@@ -11,7 +11,7 @@ use harness_scenario::outcome::{StepOutcome, StepResult};
 use harness_scenario::{Action, ChangeAction, FaultAction, Programs, ResolvedTarget, Source};
 use serde::Serialize;
 
-use super::growth::{self, Growth};
+use super::growth::{self, Growth, SEEDS_MAX};
 use super::layout::Layout;
 use super::versions::Versions;
 use super::{ComparedWorkload, Verdict};
@@ -31,6 +31,10 @@ const GRACE: u64 = 240;
 const ROUTE_INTERVAL: u64 = 3;
 const ROUTE_PAUSE: Duration = Duration::from_millis(2900);
 const ROUTE_PAUSES_MAX: u64 = 30;
+/// The seconds by which successive seeds postpone a rollout or drain. A volume detaches at the kubelet's next status
+/// report, and those are 10 s apart. With one start time, a shift of milliseconds could add 10 s to every seed's loss.
+/// Multiples of [`ROUTE_INTERVAL`] keep the full route lag.
+const DELAYS: [u64; 3] = [2 * ROUTE_INTERVAL, ROUTE_INTERVAL, 3 * ROUTE_INTERVAL];
 
 /// What an experiment does to a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -176,11 +180,14 @@ impl<'l, 'r> Laboratory<'l, 'r> {
                 others = self.contrast(Layout::Apart, &tasks)?;
                 workload.shares_node = others.is_some();
             }
-            let Some(others) = others else { continue };
-            workload.experiments = [rollout].into_iter().chain(others).collect();
+            let has_pod = others.is_some();
+            if has_pod || rollout.is_worse {
+                workload.experiments =
+                    [rollout].into_iter().chain(others.into_iter().flatten()).collect();
+            }
             if workload.experiments.iter().any(|contrast| contrast.is_worse) {
                 workload.verdict = Verdict::Worse;
-            } else if workload.verdict != Verdict::Unreached {
+            } else if has_pod && workload.verdict != Verdict::Unreached {
                 workload.verdict = Verdict::Ok;
             }
         }
@@ -211,7 +218,10 @@ impl<'l, 'r> Laboratory<'l, 'r> {
                 return Ok(None);
             }
             open.retain(|n| all[*n].growth(tasks[*n].subject.is_changed) == Growth::Undecided);
-            seeds = seeds.end..(2 * seeds.end).max(1 + after.runner.options.confirm as u64);
+            seeds = seeds.end
+                ..(2 * seeds.end)
+                    .min(SEEDS_MAX as u64)
+                    .max(1 + after.runner.options.confirm as u64);
         }
         let contrasts =
             all.iter().enumerate().map(|(n, series)| after.conclude(n, tasks[n], series));
@@ -283,6 +293,14 @@ impl Operation {
             Self::Kill | Self::PowerOff => None,
         }
     }
+
+    /// Returns the seconds from the start of the window to the operation.
+    fn delay(self, seed: u64) -> f64 {
+        match self {
+            Self::Rollout | Self::Drain => DELAYS[(seed % DELAYS.len() as u64) as usize] as f64,
+            Self::Kill | Self::PowerOff => 0.0,
+        }
+    }
 }
 
 fn lagging_routes(version: &Stage) -> Candidate {
@@ -331,7 +349,9 @@ impl Bench<'_, '_> {
         let mut queries = Vec::new();
         for &(n, seed) in wanted {
             let lag = tasks[n].operation.patience().map(|_| tasks.len());
-            let settings = catalog.settings([Some(n), lag]).map_err(SearchError::Invalid)?;
+            let starts = [stage.time(0) + tasks[n].operation.delay(seed), stage.time(1)];
+            let settings =
+                catalog.settings_at([Some(n), lag], starts).map_err(SearchError::Invalid)?;
             queries.push(RunQuery::new(settings, seed, Extent::FullRun));
         }
         // `Runner::execute` would replace the estimate for the whole comparison with this batch's estimate.
@@ -369,7 +389,9 @@ impl Bench<'_, '_> {
             };
             let worst = series.after.iter().max_by(by_harm).expect("a run");
             let lag = self.candidates.last().filter(|_| task.operation.patience().is_some());
-            let candidates = Vec::from_iter([&self.candidates[n]].into_iter().chain(lag).cloned());
+            let mut operation = self.candidates[n].clone();
+            operation.steps[0].0 = task.operation.delay(worst.summary.seed);
+            let candidates = Vec::from_iter([operation].into_iter().chain(lag.cloned()));
             let source = self.stage.extended(worst.extension).file(&candidates);
             let (scenario, settings) = self.stage.load(&source)?;
             let arguments =
@@ -402,19 +424,10 @@ impl Series {
     }
 
     fn growth(&self, is_changed: bool) -> Growth {
-        // An operation that used to be blocked lost nothing only because it did nothing.
-        if self.before.iter().any(Run::is_broken) {
-            return Growth::None;
-        }
-        let seeds = self.after.len();
-        match self.after.iter().filter(|run| run.is_broken()).count() {
-            0 => growth::judge(&losses(&self.before), &losses(&self.after), is_changed),
-            _ if is_changed => Growth::Clear,
-            // Without a change to the workload, the placement may be to blame.
-            _ if seeds == 1 => Growth::Undecided,
-            broken if 2 * broken > seeds => Growth::Clear,
-            _ => Growth::None,
-        }
+        let [before, after] = [&self.before, &self.after].map(|runs| {
+            Vec::from_iter(runs.iter().map(|run| (!run.is_broken()).then_some(run.loss)))
+        });
+        growth::judge(&before, &after, is_changed)
     }
 }
 

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use toml::Table;
 
 use crate::interactions::fixes::Workload;
-use crate::interactions::objects::defines;
 use crate::interactions::stage::{Stage, list};
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -51,7 +50,8 @@ impl Layout {
         let mut last = Vec::new();
         for original in &manifests.objects {
             let mut object = original.clone();
-            let mut workloads = manifests.workloads.iter().filter(|own| defines(original, own));
+            let mut workloads =
+                manifests.workloads.iter().filter(|own| own.is_defined_by(original));
             let workload = workloads.find_map(|own| Workload::of(manifests, &own.service));
             let Some(workload) = workload.filter(|workload| workload.replicas().is_some()) else {
                 first.push(object);

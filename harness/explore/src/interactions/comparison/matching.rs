@@ -4,12 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use harness_scenario::internal::Calls;
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::internal::manifests::{InstalledWorkload, Manifests, repository};
 use serde_json::Value;
 
 use crate::interactions::call_graph::is_reached;
 use crate::interactions::fixes::Workload;
-use crate::interactions::objects::text;
 use crate::interactions::stage::Stage;
 
 /// The percentage of equal fields that a workload needs if its image was renamed with it.
@@ -21,16 +20,6 @@ pub(super) struct Pair<'m> {
     pub after: Option<&'m InstalledWorkload>,
 }
 
-impl Pair<'_> {
-    /// Returns the earlier version's name in the scenario, once both versions are installed in one order. The
-    /// order decides the names of workloads that differ only in their namespace.
-    pub fn earlier_name(&self) -> Option<&str> {
-        let before = self.before?;
-        let same = self.after.filter(|after| after.name == before.name);
-        Some(&same.unwrap_or(before).service)
-    }
-}
-
 /// How alike two workloads are. The fields are in the order of their weight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Likeness {
@@ -39,6 +28,7 @@ struct Likeness {
     has_route: bool,
     /// Whether a journey reaches the current one. An unrelated copy must not take its earlier version.
     is_reached: bool,
+    has_image: bool,
     /// The share of equal fields, in percent.
     fields: usize,
 }
@@ -75,11 +65,26 @@ pub(super) fn pairs<'m>(earlier: &'m Manifests, current: &'m Stage) -> Vec<Pair<
         }
     }
     pairs.sort_by_key(|pair| {
-        let has_own_name = pair.after.is_some_and(|after| after.service == after.name);
         let name = pair.before.or(pair.after).map(|workload| &workload.name);
-        (pair.before.is_none() || pair.after.is_none(), name, Reverse(has_own_name))
+        (pair.before.is_none() || pair.after.is_none(), name)
     });
+    keep_namesakes_in_order(&mut pairs, &current.scenario.manifests);
     pairs
+}
+
+/// The order of current workloads with one name decides what the scenario calls them, so it must not change.
+fn keep_namesakes_in_order(pairs: &mut [Pair<'_>], current: &Manifests) {
+    let place = |workload| current.workloads.iter().position(|own| own == workload);
+    for first in 0..pairs.len() {
+        for second in first + 1..pairs.len() {
+            if let (Some(one), Some(other)) = (pairs[first].after, pairs[second].after)
+                && one.name == other.name
+                && place(one) > place(other)
+            {
+                pairs.swap(first, second);
+            }
+        }
+    }
 }
 
 /// Returns the workloads that exist before the first act, by name.
@@ -97,18 +102,12 @@ fn likeness(before: &Workload<'_>, after: &Workload<'_>, is_reached: bool) -> Op
         before.installed.route.is_some() && before.installed.route == after.installed.route;
     let [old, new] = [before, after].map(fields);
     let fields = 100 * old.intersection(&new).count() / old.union(&new).count();
-    let [old_image, new_image] = [before, after].map(repository);
+    let [old_image, new_image] = [before, after].map(|workload| repository(workload.container()));
     let has_image = old_image == new_image
         || anonymous(before, old_image) == anonymous(after, new_image) && fields >= FIELDS_MIN;
     let has_namespace = before.installed.namespace == after.installed.namespace;
-    let likeness = Likeness { has_name, has_namespace, has_route, is_reached, fields };
+    let likeness = Likeness { has_name, has_namespace, has_route, is_reached, has_image, fields };
     (has_name || has_route || has_image).then_some(likeness)
-}
-
-/// Returns the main container's image without its tag and digest.
-fn repository<'m>(workload: &Workload<'m>) -> &'m str {
-    let image = text(&workload.container()["image"]).split('@').next().unwrap_or_default();
-    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
 }
 
 /// Removes the workload's name from a text, because a rename often changes it everywhere.
@@ -116,14 +115,16 @@ fn anonymous(workload: &Workload<'_>, text: &str) -> String {
     text.replace(&workload.installed.name, "")
 }
 
-/// Returns each scalar of a workload's `spec` with its path.
+/// Returns each scalar of a workload's `spec` with its path. Images, labels and annotations change with every release,
+/// so they are left out.
 fn fields(workload: &Workload<'_>) -> BTreeSet<String> {
     let mut fields = BTreeSet::new();
     let mut open = vec![(String::new(), &workload.object["spec"])];
     while let Some((path, value)) = open.pop() {
         match value {
             Value::Object(map) => {
-                open.extend(map.iter().map(|(key, inner)| (format!("{path}.{key}"), inner)));
+                let stable = map.iter().filter(|(key, _)| *key != "image" && *key != "metadata");
+                open.extend(stable.map(|(key, inner)| (format!("{path}.{key}"), inner)));
             }
             Value::Array(list) => open.extend(list.iter().map(|inner| (path.clone(), inner))),
             _ => {

@@ -46,6 +46,8 @@ pub struct Comparison {
     pub broken: Option<String>,
     /// The workloads of both versions, the worse ones first.
     pub workloads: Vec<ComparedWorkload>,
+    /// Data losses in the current manifests, which no experiment measures.
+    pub warnings: Vec<String>,
 }
 
 /// What a change did to a workload.
@@ -113,6 +115,11 @@ pub fn compare(
         return Err(SearchError::Invalid(why.to_owned()));
     }
     let pairs = matching::pairs(&earlier, stage);
+    let versions = versions::both(stage, &earlier, &pairs).map_err(|why| {
+        SearchError::Invalid(format!(
+            "--against: the earlier manifests do not fit the scenario: {why}"
+        ))
+    })?;
     let files = changes::Files::of(written);
     let calls = Calls::of(&stage.scenario, &stage.settings);
     let mut workloads = Vec::new();
@@ -130,18 +137,14 @@ pub fn compare(
             }
             // Without traffic, an operation can still stop finishing.
             if is_reached || is_changed {
-                let earlier_name = pair.earlier_name().expect("an earlier version").to_owned();
+                let earlier_name =
+                    versions.earlier_names[&after.service].clone().expect("a matched workload");
                 subjects.push(Subject { name: after.service.clone(), earlier_name, is_changed });
             }
         }
         workloads.push(workload);
     }
 
-    let versions = versions::both(stage, &earlier, &pairs).map_err(|why| {
-        SearchError::Invalid(format!(
-            "--against: the earlier manifests do not fit the scenario: {why}"
-        ))
-    })?;
     let result = Laboratory::new(versions, subjects.len(), options, open)
         .and_then(|laboratory| laboratory.examine(&subjects, &mut workloads));
     let broken = match result {
@@ -154,7 +157,13 @@ pub fn compare(
         return Err(SearchError::Invalid(why.to_owned()));
     }
     workloads.sort_by_key(|workload| (workload.verdict, workload.name.clone()));
-    Ok(Comparison { scenario: stage.scenario.name.clone(), seed: stage.seed, broken, workloads })
+    Ok(Comparison {
+        scenario: stage.scenario.name.clone(),
+        seed: stage.seed,
+        broken,
+        workloads,
+        warnings: current.data_warnings().collect(),
+    })
 }
 
 /// A run assumes that a pod listens on the undeclared ports in its manifest, so it would pass a new wrong port.
@@ -179,8 +188,10 @@ impl ComparedWorkload {
     /// Returns the workload before any experiment.
     fn of(pair: &Pair<'_>) -> Self {
         let name = pair.after.or(pair.before).expect("a version").service.clone();
+        let renamed =
+            pair.before.zip(pair.after).filter(|(before, after)| before.name != after.name);
         ComparedWorkload {
-            renamed_from: pair.earlier_name().filter(|earlier| *earlier != name).map(str::to_owned),
+            renamed_from: renamed.map(|(before, _)| before.service.clone()),
             name,
             verdict: match (pair.before, pair.after) {
                 (None, _) => Verdict::New,

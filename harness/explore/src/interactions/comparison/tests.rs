@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::interactions::Timing;
+use crate::interactions::objects::read_instead;
 
 /// Returns a Deployment and its Service.
 fn workload(name: &str, image: &str, replicas: u32) -> [Value; 2] {
@@ -77,7 +78,11 @@ fn harmless_changes_keep_the_pairs_and_their_order() {
         });
         let mut objects = shop(&names, rng.below(2));
         for object in &mut objects {
-            object["metadata"]["labels"]["team"] = json!(format!("t{}", rng.below(9)));
+            let team = json!(format!("t{}", rng.below(9)));
+            if let Some(template) = object.pointer_mut("/spec/template") {
+                template["metadata"]["labels"]["team"] = team.clone();
+            }
+            object["metadata"]["labels"]["team"] = team;
         }
         objects.extend(workload("batch", "shop:0", 9));
         rng.shuffle(&mut objects);
@@ -106,6 +111,57 @@ fn earlier_version_borrows_a_new_dependency_and_another_image_is_no_rename() {
     assert_eq!(verdicts[1..], [Verdict::Removed, Verdict::New]);
     let earlier = earlier_version(&after, &before.scenario.manifests).expect("a stage");
     assert_eq!(earlier.calls.required(), ["web", "db"]);
+}
+
+#[test]
+fn namesakes_in_other_namespaces_keep_their_own_earlier_versions() {
+    let placed = |namespace: &str, name: &str, image: &str| {
+        let mut objects = workload(name, image, 1);
+        for object in &mut objects {
+            object["metadata"]["namespace"] = json!(namespace);
+        }
+        objects
+    };
+    let [web, blog] = [placed("shop", "web", "web:1"), placed("blog", "web", "blog:1")];
+    let front = placed("shop", "front", "web:1");
+    for (old, new, called, images) in [
+        // A rename leaves the name to the other workload.
+        (vec![&web, &blog], vec![&front, &blog], vec!["front", "web"], vec!["web:1", "blog:1"]),
+        // A new workload takes the name, with or without being called.
+        (vec![&web], vec![&blog, &web], vec!["shop-web"], vec!["web:1"]),
+        (vec![&web], vec![&blog, &web], vec!["shop-web", "web"], vec!["web:1", "blog:1"]),
+        // A removed workload had the name.
+        (vec![&blog, &web], vec![&web], vec!["web"], vec!["web:1"]),
+        (vec![&blog, &web], vec![&web, &blog], vec!["web", "blog-web"], vec!["web:1", "blog:1"]),
+    ] {
+        let [old, new] = [old, new].map(|all| Vec::from_iter(all.into_iter().flatten().cloned()));
+        let (before, after) = (stage(&old, &["web"]), stage(&new, &called));
+        let pairs = matching::pairs(&before.scenario.manifests, &after);
+        let versions =
+            versions::both(&after, &before.scenario.manifests, &pairs).expect("versions");
+        let image = |version: &Stage, service: &str| {
+            let workload = Workload::of(&version.scenario.manifests, service).expect(service);
+            workload.container()["image"].clone()
+        };
+        for (service, expected) in called.iter().zip(images) {
+            let earlier = versions.earlier_names[*service].as_ref().expect(service);
+            assert_eq!(image(&versions.before, earlier), expected, "{called:?}");
+            assert_eq!(image(&versions.after, service), expected, "{called:?}");
+        }
+    }
+}
+
+#[test]
+fn earlier_manifests_take_the_place_of_the_scenarios_files() {
+    let [three, one] = [3, 1].map(|replicas| workload("web", "web:1", replicas)[0].to_string());
+    let current = stage(&workload("web", "web:1", 1), &["web"]);
+    for (entries, replicas) in [(["web.yaml", &one], 1), ([&one, "web.yaml"], 3)] {
+        let text = format!("manifests = {}", toml::Value::from(entries.to_vec()));
+        let written = Source { text, ..current.source.clone() };
+        let earlier = read_instead(&three, &written, &current).expect("manifests");
+        let web = Workload::of(&earlier, "web").expect("a workload");
+        assert_eq!(web.object["spec"]["replicas"], replicas);
+    }
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! The scenario is written for the current manifests. For the earlier ones, its service names are translated, and
 //! they borrow what the scenario now needs: workloads that journeys reach, and objects that pods refer to.
 
+use std::collections::BTreeMap;
+
 use harness_scenario::internal::Calls;
 use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
 use serde_json::Value;
@@ -11,7 +13,7 @@ use toml::Table;
 use super::matching::{self, Pair};
 use crate::interactions::call_graph::is_reached;
 use crate::interactions::fixes::Workload;
-use crate::interactions::objects::{self, defines, identity, text};
+use crate::interactions::objects::{self, identity, text};
 use crate::interactions::stage::Stage;
 
 /// The kinds that a pod can wait for. `anatomy new` generates them for the current manifests only.
@@ -39,6 +41,8 @@ const NAME_KEYS: [&str; 8] = [
 pub(super) struct Versions {
     pub before: Stage,
     pub after: Stage,
+    /// The service name in `before` for each one in `after`, or `None` if `before` lacks the workload.
+    pub earlier_names: BTreeMap<String, Option<String>>,
 }
 
 /// Returns the current scenario with the earlier manifests.
@@ -85,26 +89,43 @@ pub(super) fn both(
         }
     }
 
-    let mut table = stage.source_table();
-    Names { pairs, earlier: &completed, current }.translate_scenario(&mut table);
     let old = Vec::from_iter(pairs.iter().filter_map(|pair| pair.before.or(pair.after)));
     let new = Vec::from_iter(pairs.iter().filter_map(|pair| pair.after));
+    let objects = in_order(&completed, &old);
+    let earlier_names = earlier_names(pairs, &objects);
+    let mut table = stage.source_table();
+    Names { workloads: &earlier_names, earlier: &completed, current }
+        .translate_scenario(&mut table);
     Ok(Versions {
-        before: stage.edited(table, in_order(&completed, &old))?,
+        before: stage.edited(table, objects)?,
         after: stage.edited(stage.source_table(), in_order(current, &new))?,
+        earlier_names,
     })
+}
+
+/// Derives the names from the earlier objects in their new order, which decides the names of namesakes.
+fn earlier_names(pairs: &[Pair<'_>], objects: &[Value]) -> BTreeMap<String, Option<String>> {
+    let installed = InstalledWorkload::among(objects, objects.len());
+    let mut names = BTreeMap::new();
+    for pair in pairs {
+        let Some(after) = pair.after else { continue };
+        let path = pair.before.unwrap_or(after).path();
+        let earlier = installed.iter().find(|workload| workload.path() == path);
+        names.insert(after.service.clone(), earlier.map(|workload| workload.service.clone()));
+    }
+    names
 }
 
 /// Returns the sorted objects, with the workloads in this order.
 fn in_order(manifests: &Manifests, workloads: &[&InstalledWorkload]) -> Vec<Value> {
     let mut objects = objects::sorted(manifests);
-    objects.sort_by_cached_key(|object| workloads.iter().position(|own| defines(object, own)));
+    objects.sort_by_cached_key(|object| workloads.iter().position(|own| own.is_defined_by(object)));
     objects
 }
 
 /// Translates the current names of services to the earlier ones.
 struct Names<'n> {
-    pairs: &'n [Pair<'n>],
+    workloads: &'n BTreeMap<String, Option<String>>,
     earlier: &'n Manifests,
     current: &'n Manifests,
 }
@@ -112,9 +133,8 @@ struct Names<'n> {
 impl Names<'_> {
     /// Returns `None` for a workload or sidecar that the earlier manifests lack.
     fn earlier(&self, name: &str) -> Option<String> {
-        let is_named = |pair: &&Pair<'_>| pair.after.is_some_and(|after| after.service == name);
-        if let Some(earlier) = self.pairs.iter().find(is_named).and_then(Pair::earlier_name) {
-            return Some(earlier.to_owned());
+        if let Some(earlier) = self.workloads.get(name) {
+            return earlier.clone();
         }
         let is_installed = self.current.hosts(name).any(|host| host.is_installed);
         (!is_installed || self.earlier.has_service(name)).then(|| name.to_owned())

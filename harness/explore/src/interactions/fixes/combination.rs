@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::FixVerdict;
 use super::edit::{self, Edit};
-use crate::interactions::check::{self, Recheck, Status};
+use crate::interactions::check::{self, Recheck};
 use crate::interactions::comparison::margin;
 use crate::interactions::runner::Runner;
 use crate::interactions::search::SearchError;
@@ -49,7 +49,7 @@ pub(in crate::interactions) fn combine(
 /// Says how the edits make a finding worse, if they do.
 fn harm(recheck: &Recheck) -> Option<String> {
     let case = &recheck.case;
-    if recheck.status == Status::Blocked {
+    if recheck.is_blocked && case.blocked.is_none() {
         return Some(format!("`{}` can then never finish", case.title));
     }
     let has_grown = case.blocked.is_none() && recheck.loss_now? - case.loss >= margin(case.loss);
@@ -59,18 +59,25 @@ fn harm(recheck: &Recheck) -> Option<String> {
 #[test]
 fn combination_that_blocks_or_worsens_a_finding_is_rejected() {
     use crate::fixtures::interactions::{loss, search};
+    use crate::interactions::check::Status;
 
     let found = search(loss, |options| options.budget = Some(0)).expect("a result");
     let case = found.weaknesses[0].case.clone();
     assert_eq!(case.loss, 80.0);
-    for (status, loss_now, is_rejected) in [
-        (Status::Fixed, 0.0, false),
-        (Status::StillFailing, 90.0, false),
-        (Status::StillFailing, 100.0, true),
-        (Status::Blocked, 0.0, true),
+    for (status, loss_now, is_blocked, is_rejected) in [
+        (Status::Fixed, 0.0, false, false),
+        (Status::StillFailing, 90.0, false, false),
+        (Status::StillFailing, 100.0, false, true),
+        (Status::StillFailing, 80.0, true, true),
+        (Status::Blocked, 0.0, true, true),
     ] {
-        let recheck =
-            Recheck { case: case.clone(), status, loss_now: Some(loss_now), reason: None };
+        let recheck = Recheck {
+            case: case.clone(),
+            status,
+            loss_now: Some(loss_now),
+            reason: None,
+            is_blocked,
+        };
         assert_eq!(harm(&recheck).is_some(), is_rejected, "{recheck:?}");
     }
 }

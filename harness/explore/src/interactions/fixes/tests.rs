@@ -63,6 +63,9 @@ fn workload_with_its_own_data_gets_no_second_pod() {
         ("registry:5000/redis:7", "emptyDir: {}", "/tmp", true),
         ("web", "persistentVolumeClaim: {claimName: c}", "/srv", true),
         ("web", "emptyDir: {}", "/data", true),
+        ("mcr.microsoft.com/mssql/server:2022", "emptyDir: {}", "/tmp", true),
+        ("cockroachdb/cockroach", "emptyDir: {}", "/tmp", true),
+        ("shop", "hostPath: {path: /srv}", "/bitnami/shop", true),
         ("redis/feedback", "emptyDir: {}", "/tmp", false),
         ("web", "configMap: {name: c}", "/data", false),
     ] {

@@ -3,37 +3,9 @@
 use apimachinery::items;
 use apimachinery::selector::Selector;
 use harness_scenario::internal::manifests::{
-    InstalledWorkload, Manifests, main_container, server_containers,
+    InstalledWorkload, Manifests, is_data_path, is_data_store, main_container, server_containers,
 };
 use serde_json::Value;
-
-use crate::interactions::objects::defines;
-
-/// Words in the image names of servers whose replicas do not share their data by themselves.
-const DATA_STORES: [&str; 22] = [
-    "cassandra",
-    "clickhouse",
-    "consul",
-    "couchdb",
-    "db",
-    "elasticsearch",
-    "etcd",
-    "influxdb",
-    "kafka",
-    "mariadb",
-    "memcached",
-    "minio",
-    "mongo",
-    "mongodb",
-    "mysql",
-    "nats",
-    "postgres",
-    "postgresql",
-    "rabbitmq",
-    "redis",
-    "valkey",
-    "zookeeper",
-];
 
 /// Returns whether another replica cannot take over a service's work.
 pub(in crate::interactions) fn has_own_data(manifests: &Manifests, service: &str) -> bool {
@@ -49,7 +21,7 @@ pub(in crate::interactions) struct Workload<'m> {
 impl<'m> Workload<'m> {
     pub fn of(manifests: &'m Manifests, service: &str) -> Option<Self> {
         let installed = manifests.workload(service)?;
-        let object = manifests.objects.iter().rfind(|object| defines(object, installed))?;
+        let object = manifests.objects.iter().rfind(|object| installed.is_defined_by(object))?;
         Some(Workload { installed, object, manifests })
     }
 
@@ -120,10 +92,8 @@ impl<'m> Workload<'m> {
 
     /// Whether a second replica would have other data. The simulation cannot show that harm.
     pub fn has_own_data(&self) -> bool {
-        let image = self.container()["image"].as_str().unwrap_or_default();
-        let name = image.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
         self.installed.kind == "StatefulSet"
-            || name.unwrap_or_default().split(['-', '_']).any(|it| DATA_STORES.contains(&it))
+            || is_data_store(self.container())
             || items(&self.pod()["volumes"]).any(|it| self.holds_data(it))
     }
 
@@ -133,7 +103,7 @@ impl<'m> Workload<'m> {
         let mut paths = writable.filter_map(|it| it["mountPath"].as_str());
         match volume.get("emptyDir").or(volume.get("hostPath")) {
             // Most of these are scratch space.
-            Some(_) => paths.any(|it| it.starts_with("/var/lib/") || it.contains("data")),
+            Some(_) => paths.any(is_data_path),
             None => volume.get("persistentVolumeClaim").or(volume.get("ephemeral")).is_some(),
         }
     }

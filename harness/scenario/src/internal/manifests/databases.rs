@@ -8,7 +8,7 @@ use std::fmt;
 use apimachinery::items;
 use serde_json::Value;
 
-use super::{Manifests, server_containers, text};
+use super::{Manifests, repository, server_containers, text};
 
 /// The last word of the image names of servers that are expected to keep their data.
 const DATABASES: &str = "cassandra clickhouse cockroach couchdb elasticsearch etcd influxdb kafka \
@@ -16,6 +16,8 @@ const DATABASES: &str = "cassandra clickhouse cockroach couchdb elasticsearch et
     postgresql rabbitmq scylla timescaledb zookeeper";
 /// Servers that are usually caches. They count only if their arguments turn on the append-only file.
 const CACHES: &str = "redis valkey";
+/// Other servers whose replicas do not share their data by themselves.
+const OTHER_STORES: &str = "consul db memcached nats";
 /// Words that can follow the name of a server, as in `mariadb-galera`. `postgres-exporter` is another program.
 const EDITIONS: &str = "alpine community enterprise galera ha oss repmgr server stack";
 /// Volume sources that hold configuration.
@@ -74,15 +76,25 @@ fn is_among(word: &str, list: &str) -> bool {
     list.split(' ').any(|known| known == word)
 }
 
+/// Returns the word in a container's image name that names its server.
+fn server_name(container: &Value) -> &str {
+    let has_version = |word: &str| word.contains(|c: char| c.is_ascii_digit());
+    let mut words = repository(container).rsplit(['/', '-', '_']);
+    words
+        .find(|word| is_among(word, DATABASES) || !(is_among(word, EDITIONS) || has_version(word)))
+        .unwrap_or_default()
+}
+
+/// Returns whether a container's image may be a database or a cache. It is less strict than the warning.
+pub fn is_data_store(container: &Value) -> bool {
+    let name = repository(container).rsplit('/').next().unwrap_or_default();
+    let mut words = name.split(['-', '_']).chain([server_name(container)]);
+    words.any(|word| [DATABASES, CACHES, OTHER_STORES].iter().any(|list| is_among(word, list)))
+}
+
 /// An image such as `harbor-db` counts only if it mounts a volume for its data, which could also be built in.
 fn is_database(container: &Value, data: &VolatileData) -> bool {
-    let image = text(container, "/image").split('@').next().unwrap_or_default();
-    let tag = image.rfind(':').filter(|&colon| !image[colon..].contains('/'));
-    let mut words = image[..tag.unwrap_or(image.len())].rsplit(['/', '-', '_']);
-    let has_version = |word: &str| word.contains(|c: char| c.is_ascii_digit());
-    let name = words
-        .find(|word| is_among(word, DATABASES) || !(is_among(word, EDITIONS) || has_version(word)))
-        .unwrap_or_default();
+    let name = server_name(container);
     let arguments = items(&container["command"]).chain(items(&container["args"]));
     let command = Vec::from_iter(arguments.filter_map(Value::as_str)).join(" ");
     is_among(name, DATABASES)
@@ -90,7 +102,8 @@ fn is_database(container: &Value, data: &VolatileData) -> bool {
         || (name == "db" && *data != VolatileData::NoVolume)
 }
 
-fn is_data_path(path: &str) -> bool {
+/// Returns whether a mount path is a usual place for data.
+pub fn is_data_path(path: &str) -> bool {
     path.starts_with("/var/lib/") || path.starts_with("/bitnami/") || path.contains("data")
 }
 

@@ -12,13 +12,13 @@ use std::path::PathBuf;
 use apimachinery::{items, manifest};
 use serde_json::Value;
 
-pub use databases::VolatileData;
+pub use databases::{VolatileData, is_data_path, is_data_store};
 pub(crate) use ports::{PROBES, port_warnings};
 pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;
 pub use webhooks::WebhookPort;
 pub(crate) use workloads::Services;
-pub use workloads::{InstalledWorkload, main_container, server_containers};
+pub use workloads::{InstalledWorkload, main_container, repository, server_containers};
 
 /// The manifests of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]

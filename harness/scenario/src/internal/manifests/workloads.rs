@@ -47,10 +47,16 @@ pub fn main_container<'v>(pod: &'v Value, workload: &str) -> &'v Value {
     main.or_else(|| all().next()).unwrap_or(&Value::Null)
 }
 
+/// Returns a container's image without its tag and digest.
+pub fn repository(container: &Value) -> &str {
+    let image = text(container, "/image").split('@').next().unwrap_or_default();
+    image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(image, |(name, _)| name)
+}
+
 impl InstalledWorkload {
     /// Returns the workloads among objects that have their namespaces. The first `installed` of them exist before
     /// the first act.
-    pub(crate) fn among(objects: &[Value], installed: usize) -> Vec<Self> {
+    pub fn among(objects: &[Value], installed: usize) -> Vec<Self> {
         let (mut all, services) = (Vec::new(), Services::of(objects));
         let (mut seen, mut taken) = (BTreeSet::new(), BTreeSet::new());
         for (n, object) in objects.iter().enumerate() {
@@ -90,7 +96,7 @@ impl InstalledWorkload {
     }
 
     /// Whether an object is a version of this workload.
-    pub(crate) fn is_defined_by(&self, object: &Value) -> bool {
+    pub fn is_defined_by(&self, object: &Value) -> bool {
         let fields = ["/kind", "/metadata/namespace", "/metadata/name"].map(|it| text(object, it));
         fields == [&self.kind, &self.namespace, &self.name]
     }

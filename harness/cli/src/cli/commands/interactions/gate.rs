@@ -93,6 +93,15 @@ fn read_earlier(
     if !(has_objects || has_extension("yaml") || has_extension("yml")) {
         return Err(format!("{not_a_result}; nor is it a manifest or a .toml scenario"));
     }
+    let replaced = Earlier::replaced_paths(source);
+    if replaced.len() > 1 {
+        let warning = format!(
+            "--against {} replaces all of {}; if it lacks any of them, pass the earlier scenario file instead",
+            path.display(),
+            replaced.join(", ")
+        );
+        output::print_labelled("warning", &warning);
+    }
     let given = if path.is_file() { absolute.to_string_lossy().into_owned() } else { text + "\n" };
     Earlier::of_manifests(&given, source, stage)
 }

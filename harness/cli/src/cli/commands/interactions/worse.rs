@@ -61,7 +61,10 @@ fn save_worst_runs(options: &Options, comparison: &mut Comparison) -> Result<(),
 
 /// Returns one test case for the whole comparison, and one for each workload. Unchecked ones are skipped.
 fn junit(comparison: &Comparison, seconds: f64) -> String {
-    let page = anstream::adapter::strip_str(&render::terminal(comparison)).to_string();
+    let mut page = anstream::adapter::strip_str(&render::terminal(comparison)).to_string();
+    for warning in &comparison.warnings {
+        page += &format!("\nwarning: {warning}\n");
+    }
     let element = if comparison.broken.is_some() { "failure" } else { "system-out" };
     let name = format!("{}: comparison", comparison.scenario);
     let mut cases = vec![case(name, element, &render::headline(comparison), page)];
