@@ -12,7 +12,7 @@ use crate::incident_report::markdown::markup;
 use crate::terminal::text::{command, paint, paragraph};
 use crate::terminal::{Paint, Table, counted};
 
-const LEGEND: &str = "Seconds lost, before → after.";
+const LEGEND: &str = "Mean seconds lost, before → after. Only ! marks growth beyond noise.";
 const CHANGES_MAX: usize = 6;
 const LABEL_WIDTH: usize = 14;
 const REPLAY: &str = "replay";
@@ -96,7 +96,9 @@ pub fn markdown(comparison: &Comparison) -> String {
     for Section { title, rows } in sections(comparison) {
         let _ = writeln!(page, "\n#### {}\n", markup::line(&title));
         for row in rows {
-            let _ = writeln!(page, "- **{}**: {}", row.label, markup::line(&row.text));
+            let text =
+                if row.label == REPLAY { markup::code(&row.text) } else { markup::line(&row.text) };
+            let _ = writeln!(page, "- **{}**: {text}", row.label);
         }
     }
     page
@@ -159,9 +161,15 @@ fn evidence(workload: &ComparedWorkload) -> Vec<Row> {
     rows.extend(changes(&workload.changes));
     let worst =
         worse.max_by_key(|contrast| (contrast.after.blocked.is_some(), contrast.after.loss as u64));
-    rows.extend(
-        worst.and_then(|contrast| contrast.replay.clone()).map(|text| Row { label: REPLAY, text }),
-    );
+    if let Some(Contrast { operation, after, replay: Some(command), .. }) = worst {
+        let loss = after.losses.iter().copied().fold(0.0, f64::max);
+        let result = match after.blocked {
+            Some(_) => "the step fails".to_owned(),
+            None => format!("{loss:.1} s lost"),
+        };
+        rows.push(Row { label: "worst run", text: format!("{}: {result}", operation.name()) });
+        rows.push(Row { label: REPLAY, text: command.clone() });
+    }
     rows
 }
 

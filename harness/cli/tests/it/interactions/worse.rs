@@ -62,6 +62,8 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
         assert!(report.contains("deployment/front spec.replicas: 3 → 1 (shop.yaml:1)"), "{report}");
         assert!(report.contains("has no persistent volume for its data"), "{report}");
     }
+    assert!(markdown.contains("- **worst run**: node lost: "), "{markdown}");
+    assert!(markdown.contains("- **replay**: `anatomy run "), "{markdown}");
     let replay = result["workloads"][0]["experiments"][3]["replay"].as_str().expect("a command");
     shop.folder.output(&format!("{} --json run", replay.trim_start_matches("anatomy ")), 0);
     assert_ne!(parse(&shop.folder.read("run"))["severity"], "ok");

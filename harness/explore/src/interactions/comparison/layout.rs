@@ -48,6 +48,7 @@ impl Layout {
         let node = format!("node-{number}");
         let mut first = Vec::new();
         let mut last = Vec::new();
+        let mut homes = (1..number).cycle();
         for original in &manifests.objects {
             let mut object = original.clone();
             let mut workloads =
@@ -60,6 +61,10 @@ impl Layout {
             settle(&workload, &mut object);
             let affinity = &mut object["spec"]["template"]["spec"]["affinity"];
             match self {
+                // Whether the new pod waits for a detach would otherwise depend on the emptiest worker.
+                Layout::Usual if has_one_pod_with_a_volume(&workload) && stops_first(&workload) => {
+                    prefer(&format!("node-{}", homes.next().expect("a worker")), affinity);
+                }
                 Layout::Usual => {}
                 Layout::Alone if workload.installed == subject.installed => {
                     send_one_pod(&subject, &node, affinity);
@@ -117,22 +122,36 @@ fn settle(workload: &Workload<'_>, object: &mut Value) {
         object["spec"]["replicas"] = json!(workload.replicas());
     }
     // A new pod can share the old one's ReadWriteOnce volume only if it happens to get the same worker.
-    let mut volumes = items(&workload.pod()["volumes"]);
-    if workload.replicas() == Some(1)
-        && volumes.any(|volume| volume["persistentVolumeClaim"].is_object())
-    {
+    if has_one_pod_with_a_volume(workload) && !stops_first(workload) {
         let affinity = &mut object["spec"]["template"]["spec"]["affinity"];
         avoid(&workload.object["spec"]["selector"], &workload.installed.namespace, affinity);
     }
 }
 
-/// Makes a workload's first pod go to the extra worker, and keeps its other pods off it.
-fn send_one_pod(workload: &Workload<'_>, node: &str, affinity: &mut Value) {
+fn has_one_pod_with_a_volume(workload: &Workload<'_>) -> bool {
+    let mut volumes = items(&workload.pod()["volumes"]);
+    let has_claim = volumes.any(|volume| volume["persistentVolumeClaim"].is_object())
+        || workload.object["spec"]["volumeClaimTemplates"].get(0).is_some();
+    has_claim && workload.replicas() == Some(1)
+}
+
+/// Returns whether a rollout waits until the old pod is gone before it creates the new one.
+fn stops_first(workload: &Workload<'_>) -> bool {
+    workload.installed.kind == "StatefulSet"
+        || workload.object["spec"]["strategy"]["type"] == "Recreate"
+}
+
+fn prefer(node: &str, affinity: &mut Value) {
     let preference = json!({ "matchExpressions": [hostname("In", node)] });
     push(
         &mut affinity["nodeAffinity"][PREFERRED],
         json!({ "weight": 100, "preference": preference }),
     );
+}
+
+/// Makes a workload's first pod go to the extra worker, and keeps its other pods off it.
+fn send_one_pod(workload: &Workload<'_>, node: &str, affinity: &mut Value) {
+    prefer(node, affinity);
     let term =
         json!({ "labelSelector": workload.object["spec"]["selector"], "topologyKey": EXTRA });
     push(&mut affinity["podAntiAffinity"][REQUIRED], term);

@@ -165,6 +165,26 @@ fn earlier_manifests_take_the_place_of_the_scenarios_files() {
 }
 
 #[test]
+fn pod_that_stops_before_its_successor_starts_returns_to_the_worker_with_its_volume() {
+    let volume = json!([{ "name": "data", "persistentVolumeClaim": { "claimName": "data" } }]);
+    let mut objects = ["rolling", "recreated", "set"].map(|name| workload(name, "db:1", 1));
+    objects[0][0]["spec"]["template"]["spec"]["volumes"] = volume.clone();
+    objects[1][0]["spec"]["template"]["spec"]["volumes"] = volume;
+    objects[1][0]["spec"]["strategy"] = json!({ "type": "Recreate" });
+    objects[2][0]["kind"] = json!("StatefulSet");
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    objects[2][0]["spec"]["volumeClaimTemplates"] =
+        json!([{ "metadata": { "name": "data" }, "spec": claim }]);
+    let arranged = layout::Layout::Usual.arrange(&stage(&objects.concat(), &["set"]), "set");
+    let manifests = &arranged.expect("a stage").scenario.manifests;
+    let affinity = |name| Workload::of(manifests, name).expect(name).pod()["affinity"].to_string();
+    assert!(
+        affinity("rolling").contains("podAntiAffinity") && !affinity("rolling").contains("node-")
+    );
+    assert!(affinity("recreated").contains("node-1") && affinity("set").contains("node-2"));
+}
+
+#[test]
 fn changes_name_fields_and_objects_but_no_variables() {
     let mut objects = workload("web", "web:1", 3).to_vec();
     let container = "/spec/template/spec/containers/0";

@@ -54,7 +54,7 @@ pub fn commands(page: &mut String, commands: impl IntoIterator<Item = (String, S
 }
 
 /// Returns a command as inline code.
-fn code(command: &str) -> String {
+pub fn code(command: &str) -> String {
     let (command, fence) = fenced(command, 1);
     let padding = if command.contains('`') { " " } else { "" };
     format!("{fence}{padding}{command}{padding}{fence}")
