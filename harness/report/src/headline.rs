@@ -215,3 +215,17 @@ pub(crate) fn failed_in(outage: &OutagePeriod) -> String {
 pub(crate) fn failed(failed: u64, requests: u64) -> String {
     format!("{} of {} requests failed", thousands(failed), thousands(requests))
 }
+
+/// Adds the steps that trigger the two bugs of the Monzo outage to a fixture.
+#[cfg(test)]
+pub(crate) fn with_triggers(mut outcome: harness_scenario::Outcome) -> harness_scenario::Outcome {
+    for factor in ["etcd-upgrade", "empty-service"] {
+        let factor = Some(factor.to_owned());
+        outcome.steps.push(harness_scenario::outcome::StepOutcome {
+            factor,
+            taken: true,
+            ..Default::default()
+        });
+    }
+    outcome
+}

@@ -50,6 +50,24 @@ fn post_mortem_of_the_sample_run() {
 }
 
 #[test]
+fn long_pages_list_the_named_causes() {
+    let pages = with_report(|report| {
+        let outcome = &crate::headline::with_triggers(report.outcome.clone());
+        [
+            Report { outcome, ..*report }.markdown(),
+            crate::terminal::render_run(report.scenario, outcome),
+        ]
+    });
+    for page in pages {
+        assert!(page.contains("according to the scenario's author (an input to the run"), "{page}");
+        assert!(
+            page.contains("a race in grpc-go 1.0.4") && !page.contains("human error"),
+            "{page}"
+        );
+    }
+}
+
+#[test]
 fn report_loads_no_other_files() {
     let page = with_report(|report| report.html());
     for reference in ["src=", "href=\"http", "@import", "url(http", "fetch("] {

@@ -135,12 +135,14 @@ fn recovery_is_partial_while_a_journey_still_fails() {
 #[test]
 fn named_causes_are_listed_only_if_the_run_has_them_and_fails() {
     let scenario = fixtures::request().scenario;
-    let mut failed = outcome(&[(0, 180)], 80..140);
+    let untriggered = outcome(&[(0, 180)], 80..140);
+    let mut failed = crate::headline::with_triggers(untriggered.clone());
     let titles = ["ROOT CAUSES", "gRPC client bug", "incompatibility", "human error"];
     let listed = |outcome: &Outcome| titles.map(|title| screen(outcome).contains(title));
+    assert_eq!(listed(&untriggered), [false; 4], "neither bug was triggered");
     assert_eq!(listed(&failed), [true, true, true, false], "the mesh was not restarted");
     let factor = Some("mesh-restart".to_owned());
-    failed.steps = vec![StepOutcome { factor, taken: true, ..StepOutcome::default() }];
+    failed.steps.push(StepOutcome { factor, taken: true, ..StepOutcome::default() });
     assert_eq!(listed(&failed), [true; 4]);
     failed.settings.set(&scenario, "kubernetes=1.5").expect("a level");
     assert_eq!(listed(&failed), [false; 4], "the other causes do not explain this failure");
