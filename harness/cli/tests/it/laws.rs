@@ -27,6 +27,14 @@ fn explanation_of_a_planted_pair_has_both_causes_the_mechanism_and_the_repair() 
     assert_eq!(held, [Some(1); 3], "{}", String::from_utf8_lossy(&output.stderr));
 }
 
+/// In case 1709, a request waits across the hour between two acts.
+#[test]
+#[ignore = "slow"]
+fn outage_does_not_last_through_the_time_between_acts() {
+    let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/gap");
+    crate::small::succeed(&["verify", "--random", "1709..1710", "--out", directory]);
+}
+
 /// In case 204, a rollback recreates slow pods. In case 170, the repair restarts an overloaded apiserver.
 /// In cases 1044 and 1642, that restart comes just before a waiting request times out.
 #[test]

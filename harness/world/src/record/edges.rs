@@ -38,13 +38,14 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
         }
     }
     let changes = changes(outcome);
+    let gaps = Vec::from_iter(outcome.gaps().map(|(act, next)| act.end..next.start));
     for boundary in boundaries(outcome, scenario, &outages) {
         let Some(recovery) = Recovery::at(boundary, outcome, figures) else { continue };
         let own = outages.iter().filter(|outage| outage.end == boundary);
         let links =
             own.filter_map(|outage| outage.account.as_ref()).flat_map(|account| &account.end);
         let repairs = Vec::from_iter(links.filter(|link| link.step.is_some()).map(|link| link.at));
-        let at = recovery.end(&changes, &repairs).floor() as i64;
+        let at = before_gap(&gaps, boundary, recovery.end(&changes, &repairs)).floor() as i64;
         edges.ends.extend((at > boundary).then_some(Edge { boundary, at }));
     }
     edges.ends.extend(cut_off(outcome, scenario, &outages));
@@ -58,6 +59,13 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
             account.end.retain(|link| link.step.is_none() || link.at < over);
         }
     }
+}
+
+/// Limits an end to the act of its boundary. A request can wait across the time between two acts, which is not
+/// simulated and so is no part of an outage.
+fn before_gap(gaps: &[std::ops::Range<f64>], boundary: i64, end: f64) -> f64 {
+    let later = gaps.iter().filter(|gap| gap.end > boundary as f64);
+    later.map(|gap| gap.start).fold(end, f64::min)
 }
 
 /// Returns when the last step behind an outage's first failures acted, if that was in its first bucket.
@@ -197,6 +205,21 @@ mod tests {
             requests.push(Timing { began, ended, is_ok: result != 'x' });
         }
         Recovery { boundary: 100.0, until: 110.0, requests, was_intermittent }
+    }
+
+    #[test]
+    fn end_does_not_cross_the_time_between_acts() {
+        let gaps = [60.0..3660.0, 3780.0..9000.0];
+        for (boundary, end, expected) in [
+            (50, 55.0, 55.0),
+            (50, 3660.0, 60.0),
+            (60, 3662.0, 60.0),
+            (3670, 3675.0, 3675.0),
+            (3710, 3723.0, 3723.0),
+            (3770, 9001.0, 3780.0),
+        ] {
+            assert_eq!(before_gap(&gaps, boundary, end), expected, "{boundary}");
+        }
     }
 
     #[test]
