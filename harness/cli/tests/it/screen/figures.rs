@@ -92,6 +92,33 @@ fn outage_lasts_until_the_run_is_stopped() {
 
 #[test]
 #[ignore = "slow"]
+fn end_of_an_act_neither_extends_an_outage_nor_ends_its_cause() {
+    let folder = Folder::new("two-acts");
+    let scenario = "title = 'two acts'
+        seed = 628
+        time-zero = 2024-05-14T09:00:00Z
+        world = 'etcd'
+        cluster = { etcd-members = 4, zones = ['a', 'b'] }
+        act = [
+            { name = 'first', starts = '09:00', ends = '09:01' },
+            { name = 'rest', starts = '10:01', ends = '10:03' },
+        ]
+        step = [
+            { act = 'first', at = '09:00:07', actor = 'chance', action = 'disk-full', on = 'all', duration = '45s' },
+            { act = 'first', at = '09:00:15', actor = 'on-call', action = 'pause', on = 'zone a', duration = '3600s' },
+        ]
+        workload.patience = '5s'
+        workload.journey = [
+            { name = 'stale-reads', entry = 'serializable-read', critical = true, objective = 0.99, quorum = false, rate = 0.3 },
+        ]";
+    folder.write("acts.toml", scenario);
+    let page = words(&["run", &folder.path("acts.toml")]);
+    assert_in_order(&page, &["09:00:20 to 09:01:00", "stale-reads for 40 s", "from 10:01:00"]);
+    assert!(!page.contains("has a quorum again"), "{page}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn story_has_the_dead_connections_and_why_they_end() {
     let parts =
         ["etcd-3 is without power", "dead connections to etcd-3", "TCP gives up", "RECOVERED"];

@@ -262,6 +262,9 @@ impl Graph<'_> {
             let Some(at) = state.end.filter(|at| *at > state.start && last.contains(at)) else {
                 continue;
             };
+            if self.continues_in_next_act(state, at) {
+                continue;
+            }
             let link = match fact.ended_by.filter(|_| fact.end == at) {
                 Some(id) => Some(Link { at: self.facts[id].start, ..self.link(&[id].into()) }),
                 None => state.describe_end().map(|text| {
@@ -293,6 +296,16 @@ impl Graph<'_> {
             }
         }
         links
+    }
+
+    /// Returns whether a state's record ends only because its act does.
+    fn continues_in_next_act(&self, state: &State, end: f64) -> bool {
+        let is_same = |other: &&State| other.kind == state.kind && other.subject == state.subject;
+        self.records.outcome.gaps().any(|(act, next)| {
+            let mut others = self.states.iter().filter(is_same);
+            (end - act.end).abs() < 1.0
+                && others.any(|other| (other.start - next.start).abs() < 1.0)
+        })
     }
 
     /// Returns the service of a failure if it had one pod, and a single node took that pod down.
