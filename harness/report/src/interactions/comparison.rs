@@ -12,7 +12,7 @@ use crate::incident_report::markdown::markup;
 use crate::terminal::text::{command, paint, paragraph};
 use crate::terminal::{Paint, Table, counted};
 
-const LEGEND: &str = "Mean seconds lost, before → after. Only ! marks growth beyond noise.";
+const LEGEND: &str = "Mean seconds lost, before → after. Only ! marks a regression.";
 const CHANGES_MAX: usize = 6;
 const LABEL_WIDTH: usize = 14;
 const REPLAY: &str = "replay";

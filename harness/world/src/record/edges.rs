@@ -61,7 +61,7 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
     }
 }
 
-/// Limits an end to the act of its boundary. A request can wait across the time between two acts, which is not
+/// Ends an outage before the next gap between acts. A request can wait across such a gap, which is not
 /// simulated and so is no part of an outage.
 fn before_gap(gaps: &[std::ops::Range<f64>], boundary: i64, end: f64) -> f64 {
     let later = gaps.iter().filter(|gap| gap.end > boundary as f64);

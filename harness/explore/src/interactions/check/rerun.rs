@@ -47,7 +47,7 @@ pub(in crate::interactions) fn rerun(
     let experiment = Experiment { stage, candidates: &candidates, threshold: case.threshold };
     let mut sample = runner.sample("rerunning earlier findings", experiment)?;
     if sample.ever_fails() {
-        // The loss stays that of the window, like the earlier loss that it is compared with.
+        // Extend a copy, so that the loss still covers only the window, as the earlier loss does.
         let mut extended = sample.clone();
         runner.finish(experiment, &mut extended)?;
         sample.blocked = extended.blocked;

@@ -21,7 +21,7 @@ pub type Completion<'a> = Box<dyn FnOnce(&Settings, &Schedule) -> RunResult + 'a
 
 /// The system under test in a fault search. Use this trait only as a bound; do not implement it outside this crate.
 pub trait Subject: Sync {
-    /// The results of the runs without faults. Other runs are compared with them.
+    /// The baseline results. Other runs are compared with them.
     #[doc(hidden)]
     type Expected: Send + Sync + Serialize + DeserializeOwned;
 
