@@ -117,9 +117,9 @@ fn wait_for_a_volume_does_not_magnify_a_small_change() {
         }));
         web
     };
-    // The longer hook ends just after one of the kubelet's status reports, instead of just before it.
-    let shop = application(&with_pre_stop(9), &["web"]);
-    shop.change(&with_pre_stop(11), &["web"]);
+    // With one start time for all seeds, the longer hook misses a status report, and a drain loses 9 s more.
+    let shop = application(&with_pre_stop(3), &["web"]);
+    shop.change(&with_pre_stop(5), &["web"]);
     compare(&shop, "", 0);
 }
 
