@@ -56,6 +56,11 @@ async fn objects_of_earlier_versions_are_served_whole() {
         ("0be81dd9-1.8", Version::V1_8, Version::V1_8),
         ("0be81dd9-1.10", Version::V1_10, Version::V1_10),
         ("0be81dd9-1.35", Version::V1_35, Version::V1_35),
+        ("f07761f2-1.5", Version::V1_5, Version::V1_5),
+        ("f07761f2-1.7", Version::V1_7, Version::V1_7),
+        ("f07761f2-1.8", Version::V1_8, Version::V1_8),
+        ("f07761f2-1.10", Version::V1_10, Version::V1_10),
+        ("f07761f2-1.35", Version::V1_35, Version::V1_35),
     ] {
         let (rig, objects) = load(name).await;
         assert_eq!(rig.claim(None).await, Ok(recognised), "{name}");
@@ -74,9 +79,14 @@ async fn objects_of_earlier_versions_are_served_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn stored_token_keeps_its_account_and_its_permissions() {
-    for name in
-        ["1ebddd0d-1.35", "4fa67815-1.35", "5541c591-1.35", "d660433d-1.35", "0be81dd9-1.35"]
-    {
+    for name in [
+        "1ebddd0d-1.35",
+        "4fa67815-1.35",
+        "5541c591-1.35",
+        "d660433d-1.35",
+        "0be81dd9-1.35",
+        "f07761f2-1.35",
+    ] {
         let (rig, objects) = load(name).await;
         let _apiserver = rig.apiserver(Version::V1_35).await;
         let token = objects["/api/v1/namespaces/shop/secrets/clerk"]["data"]["token"].as_str();

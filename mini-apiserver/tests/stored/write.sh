@@ -17,7 +17,7 @@ for release in 1.5 1.7 1.8 1.10 1.35; do
   "$programs/mini-etcd" --data-dir "$work/$release" --log-level error \
     --listen-client-urls http://$etcd --advertise-client-urls http://$etcd \
     --listen-peer-urls $peer --initial-advertise-peer-urls $peer --initial-cluster default=$peer &
-  flags=(--etcd-servers "$etcd" --port "${server##*:}" --no-nodes --kubeconfig "$work/kubeconfig")
+  flags=(--etcd-servers "$etcd" --insecure-port "${server##*:}" --no-nodes --kubeconfig "$work/kubeconfig")
   inputs=(761d643-1.5.json)
   if [ $release = 1.35 ]; then
     flags+=(--controllers serviceaccount --secure-port 0 --cert-dir "$commit-certificates")

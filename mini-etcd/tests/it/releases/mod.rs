@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use harness_env::Disk;
 use harness_env::disk::Open;
 
-const RELEASES: [&str; 7] =
-    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9"];
+const RELEASES: [&str; 8] =
+    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2"];
 
 /// The files of a data directory, by their paths from its parent.
 type Files = Vec<(PathBuf, Vec<u8>)>;
