@@ -24,8 +24,8 @@ struct Options {
     /// Name of the services' port.
     #[arg(long, default_value = "http")]
     port_name: String,
-    /// Address on which both ports listen. The default is every interface.
-    #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
+    /// Address on which both ports listen. Neither has authentication.
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     bind_address: IpAddr,
     /// Port for requests to services.
     #[arg(long, default_value_t = 4140)]
@@ -63,23 +63,9 @@ async fn main() -> ExitCode {
     if let Some(admin) = server.admin_addr() {
         tracing::info!("the administration port listens on {admin}");
     }
-    if let Some(warning) = exposure_warning(options.bind_address) {
-        tracing::warn!("{warning}");
+    if !options.bind_address.to_canonical().is_loopback() {
+        tracing::warn!("every client that reaches {} can use both ports", options.bind_address);
     }
     server.serve().await;
     ExitCode::SUCCESS
-}
-
-fn exposure_warning(address: IpAddr) -> Option<&'static str> {
-    address.is_unspecified().then_some(
-        "mini-mesh listens on every interface; for local use, pass --bind-address 127.0.0.1",
-    )
-}
-
-#[test]
-fn default_address_is_every_interface_and_gives_a_warning() {
-    let warns =
-        |words: &[&str]| exposure_warning(Options::parse_from(words).bind_address).is_some();
-    assert!(warns(&["mini-mesh"]) && warns(&["mini-mesh", "--bind-address=::"]));
-    assert!(!warns(&["mini-mesh", "--bind-address=127.0.0.1"]));
 }

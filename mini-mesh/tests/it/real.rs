@@ -70,14 +70,16 @@ async fn proxy_forwards_a_request_to_its_pod_over_real_tcp() {
 }
 
 #[test]
-fn bind_address_applies_to_both_ports() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_mini-mesh"));
-    command.args(["--bind-address=127.0.0.1", "--port=0", "--admin-port=0"]);
-    let mut proxy = command.stdout(Stdio::piped()).spawn().unwrap();
-    let log = BufReader::new(proxy.stdout.take().unwrap());
-    let lines = Vec::from_iter(log.lines().map_while(Result::ok).take(2));
-    proxy.kill().unwrap();
-    proxy.wait().unwrap();
-    let on_loopback = lines.iter().filter(|line| line.contains("listens on 127.0.0.1:"));
-    assert_eq!(on_loopback.count(), 2, "{lines:?}");
+fn both_ports_are_on_loopback_unless_another_address_is_given() {
+    for (flag, address) in [(None, "127.0.0.1"), (Some("--bind-address=127.0.0.3"), "127.0.0.3")] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_mini-mesh"));
+        command.args(["--port=0", "--admin-port=0"]).args(flag);
+        let mut proxy = command.stdout(Stdio::piped()).spawn().unwrap();
+        let log = BufReader::new(proxy.stdout.take().unwrap());
+        let lines = Vec::from_iter(log.lines().map_while(Result::ok).take(2));
+        proxy.kill().unwrap();
+        proxy.wait().unwrap();
+        let there = lines.iter().filter(|line| line.contains(&format!("listens on {address}:")));
+        assert_eq!(there.count(), 2, "{lines:?}");
+    }
 }
