@@ -114,7 +114,7 @@ fn read_table(program: &Program, path: &str) {
 /// Returns the CPU time in seconds and the memory in bytes that an input costs the program.
 async fn measure(input: Input, size: usize) -> [f64; 2] {
     let nodes = if matches!(input, Input::Apps) { "10" } else { "1" };
-    let program = Program::start("growth", &["--nodes", nodes]);
+    let program = Program::plain("growth", &["--nodes", nodes]);
     let (_env, client) = program.client().await;
     for path in ["/api/v1/nodes/node-1", "/api/v1/namespaces/default/serviceaccounts/default"] {
         until(&client, path, |_| true).await;

@@ -10,8 +10,8 @@ use program::serve::{self, Role};
 use program::{envtest, etcd, ignored};
 
 /// A Kubernetes control plane for tests: etcd, apiserver, controllers, scheduler and simulated nodes
-/// in one process. Pods become ready without containers. By default it speaks plain HTTP on the
-/// loopback interface, and clients without credentials are administrators.
+/// in one process. Pods become ready without containers. It serves TLS on the loopback interface,
+/// and writes a kubeconfig with an administrator's credentials.
 #[derive(Parser)]
 #[command(name = "mini-apiserver", version, args_override_self = true)]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]

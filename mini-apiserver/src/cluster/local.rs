@@ -57,6 +57,9 @@ pub enum Error {
     /// The apiserver failed.
     #[error(transparent)]
     Apiserver(#[from] apiserver::Error),
+    /// A release before 1.35 got a port with TLS.
+    #[error("TLS is not supported for Kubernetes {0}")]
+    NoTls(Version),
     /// Another program failed.
     #[error("{0}")]
     Program(String),
@@ -84,7 +87,8 @@ impl Local {
         Local { cluster, data_dir: None, follows_data: false, calls_etcd_directly: true }
     }
 
-    /// Runs the cluster until `stop` resolves. Its apiserver serves `listener`.
+    /// Runs the cluster until `stop` resolves. Its apiserver serves plain HTTP on `listener`, whose
+    /// clients are administrators.
     ///
     /// # Errors
     /// A program failed, or the data in etcd cannot be served.
@@ -172,10 +176,7 @@ impl Local {
         let wanted = (!self.follows_data).then_some(self.cluster.apiserver.version);
         let choice = stored::claim(&env, &self.cluster.apiserver.etcd, wanted).await?;
         if secure.is_some() && choice.release < Version::V1_35 {
-            let release = choice.release;
-            return Err(Error::Program(format!(
-                "TLS is not supported for Kubernetes {release}; use 1.35"
-            )));
+            return Err(Error::NoTls(choice.release));
         }
         let mut cluster = self.cluster.release(choice.release);
         prepare(choice, &mut cluster).map_err(Error::Program)?;

@@ -7,15 +7,18 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use mini_apiserver::tls::{self, Authority, KeyPair, Roots};
 
-use super::flags::Tls;
+use super::flags::{Flags, Tls};
 use super::process::read;
 use super::secrets::{PRIVATE, draft, protect};
 
-/// The names of the pairs in `--cert-dir`.
+/// The directory for the pairs in `--data-dir`.
+pub const IN_DATA: &str = "certificates";
+
+/// The names of the pairs.
 const SERVER: &str = "apiserver";
 const ADMINISTRATOR: &str = "mini-apiserver-admin";
 
@@ -30,8 +33,37 @@ const HOSTS: [&str; 7] = [
     "kubernetes.default.svc.cluster.local",
 ];
 
+/// Where generated certificates are kept.
+pub enum Store {
+    /// Each start generates new ones.
+    Memory,
+    /// `--cert-dir`.
+    CertDir(PathBuf),
+    /// Beside the data, so that running clients keep their access when the cluster restarts.
+    DataDir(PathBuf),
+}
+
+impl Store {
+    /// Returns the place that the flags select.
+    pub fn of(flags: &Flags) -> Store {
+        match (&flags.tls.cert_dir, &flags.data_dir) {
+            (Some(dir), _) => Store::CertDir(dir.clone()),
+            (None, Some(data)) => Store::DataDir(data.join(IN_DATA)),
+            (None, None) => Store::Memory,
+        }
+    }
+
+    /// Returns the directory with the pairs.
+    pub fn dir(&self) -> Option<&Path> {
+        match self {
+            Store::Memory => None,
+            Store::CertDir(dir) | Store::DataDir(dir) => Some(dir),
+        }
+    }
+}
+
 /// Returns the certificate of a server that listens on `ip`.
-pub fn server(flags: &Tls, ip: IpAddr) -> Result<KeyPair, String> {
+pub fn server(flags: &Tls, store: &Store, ip: IpAddr) -> Result<KeyPair, String> {
     if let (Some(certificate), Some(key)) = (&flags.tls_cert_file, &flags.tls_private_key_file) {
         return load(("tls-cert-file", certificate), ("tls-private-key-file", key));
     }
@@ -40,13 +72,18 @@ pub fn server(flags: &Tls, ip: IpAddr) -> Result<KeyPair, String> {
     let more: Vec<String> = addresses.chain(flags.external_hostname.clone()).collect();
     let more = more.iter().map(String::as_str).filter(|host| !HOSTS.contains(host));
     let hosts: Vec<&str> = HOSTS.into_iter().chain(more).collect();
-    kept_or_made(flags, SERVER, |authority| authority.server(&hosts))
+    // The user does not manage the pairs in the data directory, so other hosts get another pair.
+    let name = match store {
+        Store::DataDir(_) => [&[SERVER], &hosts[HOSTS.len()..]].concat().join("-"),
+        Store::Memory | Store::CertDir(_) => SERVER.to_owned(),
+    };
+    kept_or_made(store, &name, |authority| authority.server(&hosts))
 }
 
 /// Returns the certificate of the administrator.
-pub fn administrator(flags: &Tls) -> Result<KeyPair, String> {
+pub fn administrator(store: &Store) -> Result<KeyPair, String> {
     let issue = |authority: &Authority| authority.client("admin", Some("system:masters"));
-    kept_or_made(flags, ADMINISTRATOR, issue)
+    kept_or_made(store, ADMINISTRATOR, issue)
 }
 
 /// Returns the certificates that the server trusts for clients.
@@ -58,7 +95,7 @@ pub fn clients(flags: &Tls, administrator: Option<&KeyPair>) -> Result<Roots, St
     Ok(own.unwrap_or_default().and(&named.unwrap_or_default()))
 }
 
-/// Whether a file in `--cert-dir` holds a key of this program.
+/// Whether a file in a [`Store`] holds a key of this program.
 pub fn is_key(file: &OsStr) -> bool {
     [SERVER, ADMINISTRATOR].iter().any(|name| *file == *format!("{name}.key"))
 }
@@ -72,9 +109,9 @@ fn load(certificate: (&str, &Path), key: (&str, &Path)) -> Result<KeyPair, Strin
     })
 }
 
-/// Reads `NAME.crt` and `NAME.key` in `--cert-dir`, or makes them.
+/// Reads `NAME.crt` and `NAME.key` in the store, or makes them.
 fn kept_or_made(
-    flags: &Tls,
+    store: &Store,
     name: &str,
     issue: impl FnOnce(&Authority) -> Result<KeyPair, tls::Error>,
 ) -> Result<KeyPair, String> {
@@ -85,16 +122,20 @@ fn kept_or_made(
         Ok(pair)
     };
     let make = || make().map_err(|error| error.to_string());
-    let Some(dir) = &flags.cert_dir else { return make() };
+    let (flag, dir) = match store {
+        Store::Memory => return make(),
+        Store::CertDir(dir) => ("cert-dir", dir),
+        Store::DataDir(dir) => ("data-dir", dir),
+    };
     let [certificate, key] = ["crt", "key"].map(|ending| dir.join(format!("{name}.{ending}")));
     // On a full disk, earlier releases left an empty key.
     if certificate.exists() || key.metadata().is_ok_and(|key| key.len() > 0) {
         [dir, &certificate].into_iter().for_each(|path| protect(path));
-        return load(("cert-dir", &certificate), ("cert-dir", &key));
+        return load((flag, &certificate), (flag, &key));
     }
     let pair = make()?;
     save(&pair, dir, &certificate, &key)
-        .map_err(|error| format!("--cert-dir {}: {error}", dir.display()))?;
+        .map_err(|error| format!("--{flag} {}: {error}", dir.display()))?;
     Ok(pair)
 }
 

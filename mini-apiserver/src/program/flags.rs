@@ -18,8 +18,8 @@ pub struct Flags {
     #[arg(long, value_name = "IP")]
     pub bind_address: Option<IpAddr>,
 
-    /// The port to listen on [default: 8080, or 6443 with TLS; any free port if it is in use]
-    #[arg(long, value_name = "PORT")]
+    /// The HTTPS port; 0 picks a free port [default: 6443, or a free port if that is in use]
+    #[arg(long, value_name = "PORT", conflicts_with = "secure_port")]
     pub port: Option<u16>,
 
     /// The number of simulated nodes [default: 3; 0 for envtest]
@@ -39,7 +39,8 @@ pub struct Flags {
     #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
     pub controllers: Option<Controllers>,
 
-    /// Store the embedded etcd's data in this directory [default: in memory]
+    /// Store the embedded etcd's data and the generated certificates in this directory [default: in
+    /// memory]
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub data_dir: Option<PathBuf>,
 
@@ -47,12 +48,14 @@ pub struct Flags {
     #[arg(long, value_delimiter = ',', value_name = "ADDR", value_parser = address)]
     pub etcd_servers: Vec<SocketAddr>,
 
-    /// Write the kubeconfig to this file [default: a file in the temporary directory]
+    /// Add the cluster to this kubeconfig and make it the current context; other entries are kept
+    /// [default: a file in the temporary directory]
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
 
-    /// The Kubernetes release: 1.35, 1.2, 1.5, 1.7, 1.8 or 1.10. The old releases run without
-    /// controllers and nodes [default: the release of the stored data; 1.35 for an empty etcd]
+    /// The Kubernetes release: 1.35, 1.2, 1.5, 1.7, 1.8 or 1.10. The old releases need
+    /// --insecure-port, and run without controllers and nodes [default: the release of the stored
+    /// data; 1.35 for an empty etcd]
     #[arg(long, value_name = "VERSION")]
     pub version_profile: Option<Version>,
 
@@ -70,22 +73,37 @@ pub struct Flags {
     pub tls: Tls,
 
     #[command(flatten)]
+    pub plain: Plain,
+
+    #[command(flatten)]
     pub access: Access,
 
     #[command(flatten)]
     pub behaviour: Behaviour,
 }
 
+impl Flags {
+    /// Whether the user has asked for plain HTTP, and no flag asks for TLS as well.
+    pub fn is_plain_only(&self) -> bool {
+        let tls = &self.tls;
+        let files = [&tls.cert_dir, &tls.tls_cert_file, &tls.client_ca_file, &tls.token_auth_file];
+        self.plain.insecure_port.is_some()
+            && self.port.or(tls.secure_port).is_none()
+            && tls.anonymous_auth.is_none()
+            && files.iter().all(|file| file.is_none())
+    }
+}
+
 /// The flags of the secure port.
 #[derive(Args)]
-#[command(next_help_heading = "TLS (enabled by any of the first six flags)")]
+#[command(next_help_heading = "TLS and authentication (1.35 only)")]
 pub struct Tls {
-    /// The HTTPS port; 0 picks a free port [default: --port, or 6443]
+    /// kube-apiserver's name for --port
     #[arg(long, value_name = "PORT")]
     pub secure_port: Option<u16>,
 
     /// The directory for apiserver.crt and apiserver.key, which are generated if missing [default:
-    /// generated in memory]
+    /// `certificates` in --data-dir, or else in memory]
     #[arg(long, value_name = "DIR")]
     pub cert_dir: Option<PathBuf>,
 
@@ -118,26 +136,20 @@ pub struct Tls {
     /// An additional host name for the generated certificate
     #[arg(long, value_name = "NAME")]
     pub external_hostname: Option<String>,
+}
 
-    /// A plain HTTP port whose clients are administrators. With TLS, it is opened only if this flag
-    /// is given and is not 0
-    #[arg(long, value_name = "PORT", conflicts_with = "port")]
+/// The flags of the port without TLS.
+#[derive(Args)]
+#[command(next_help_heading = "Plain HTTP, where every client is an administrator")]
+pub struct Plain {
+    /// Serve plain HTTP instead of TLS; 0 picks a free port. Together with --port or one of the
+    /// first six TLS flags, it is an additional port, and 0 disables it
+    #[arg(long, value_name = "PORT")]
     pub insecure_port: Option<u16>,
 
     /// The address for --insecure-port [default: --bind-address, or 127.0.0.1 with TLS]
     #[arg(long, value_name = "IP")]
     pub insecure_bind_address: Option<IpAddr>,
-}
-
-impl Tls {
-    /// Whether a flag asks for TLS.
-    pub fn is_wanted(&self) -> bool {
-        let files =
-            [&self.cert_dir, &self.tls_cert_file, &self.client_ca_file, &self.token_auth_file];
-        self.secure_port.is_some()
-            || self.anonymous_auth.is_some()
-            || files.iter().any(|it| it.is_some())
-    }
 }
 
 /// The flags of permissions and of the tokens of service accounts.

@@ -6,6 +6,7 @@ pub mod envtest;
 pub mod etcd;
 pub mod flags;
 pub mod ignored;
+mod kubeconfig;
 mod process;
 mod secrets;
 pub mod serve;

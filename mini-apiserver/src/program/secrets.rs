@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use harness_env::real::{Machine, Replacement};
 
+use super::kubeconfig;
 use super::process::warn;
 
 /// The mode of a file for its user alone.
@@ -23,6 +24,8 @@ const ALL_WRITE: u32 = 0o002;
 /// Only the owner of a file in a directory with this bit can replace it.
 const STICKY: u32 = 0o1000;
 const ROOT: u32 = 0;
+/// The names of open descriptors. A file behind one is a log, to which the kubeconfig is appended.
+const DESCRIPTORS: [&str; 4] = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"];
 
 /// Returns the future content of `target`, in a new file with `mode`.
 pub fn draft(target: &Path, text: &str, mode: u32) -> io::Result<Replacement> {
@@ -39,8 +42,8 @@ fn user() -> io::Result<u32> {
     Ok(File::from(OwnedFd::from(io::pipe()?.0)).metadata()?.uid())
 }
 
-/// Writes the kubeconfig for a port to `file`, or to the temporary directory. Returns its path, which is
-/// another one if that file belongs to another user.
+/// Merges the kubeconfig for a port into `file`, or into one in the temporary directory. Returns its path,
+/// which is another one if that file belongs to another user.
 pub fn write_kubeconfig(file: Option<&Path>, port: u16, text: &str) -> Result<PathBuf, String> {
     let temporary = |suffix: &str| {
         std::env::temp_dir().join(format!("mini-apiserver-{port}{suffix}.kubeconfig"))
@@ -75,8 +78,19 @@ fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
     if is_foreign(path, user) {
         return Err(io::Error::other("it belongs to another user"));
     }
+    let text = kubeconfig::merge(&content(path)?, text).map_err(|why| {
+        io::Error::other(format!(
+            "cannot add the cluster to this file: {why}; fix it, or pass another one to --kubeconfig"
+        ))
+    })?;
     file.write_all(text.as_bytes())?;
     file.finish()
+}
+
+/// Returns the bytes that writing to `path` would replace.
+fn content(path: &Path) -> io::Result<Vec<u8>> {
+    let is_descriptor = DESCRIPTORS.iter().any(|name| path.starts_with(name));
+    if is_descriptor || !path.is_file() { Ok(Vec::new()) } else { fs::read(path) }
 }
 
 /// Takes the right to write from other users if all of them have it, and prints a warning.

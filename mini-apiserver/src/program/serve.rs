@@ -8,17 +8,20 @@ use harness_env::Listener;
 use harness_env::real::Machine;
 use mini_apiserver::cluster::apiserver::SecurePort;
 use mini_apiserver::cluster::stored::Choice;
-use mini_apiserver::cluster::{Description, Local};
+use mini_apiserver::cluster::{Description, Local, local};
 use mini_apiserver::current::selection::Controllers;
 use mini_apiserver::tls::Acceptor;
 use mini_apiserver::{Version, control_plane};
 use mini_etcd::flags::Logger;
 
+use super::certificates::Store;
 use super::flags::Flags;
 use super::process::{stopped, warn};
 use super::{certificates, connections, secrets, settings};
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+/// The default port of kube-apiserver.
+const SECURE_PORT: u16 = 6443;
 
 /// Tests that use envtest often read from a cache right after a write. That mostly works with kube-apiserver, whose
 /// watches deliver the event before the write has its answer.
@@ -43,20 +46,15 @@ struct Ports {
     kubeconfig: Option<String>,
 }
 
-/// Listens on `port`, or else on `usual` if it is free.
-async fn listen(ip: IpAddr, port: Option<u16>, usual: u16) -> Result<Box<dyn Listener>, String> {
+async fn listen(ip: IpAddr, port: u16) -> Result<Box<dyn Listener>, String> {
     let env = Machine::new("apiserver", ".").with_ip(ip).env();
-    let listener = match (env.listen_port(port.unwrap_or(usual)).await, port) {
-        (Ok(listener), _) => listener,
-        (Err(_), None) => env.listen_port(0).await.map_err(|error| error.to_string())?,
-        (Err(error), Some(port)) => return Err(format!("cannot listen on port {port}: {error}")),
-    };
-    Ok(connections::limit(listener))
+    let listener = env.listen_port(port).await;
+    listener.map(connections::limit).map_err(|why| format!("cannot listen on port {port}: {why}"))
 }
 
 async fn open_plain(flags: &Flags) -> Result<Ports, String> {
-    let ip = flags.tls.insecure_bind_address.or(flags.bind_address).unwrap_or(LOOPBACK);
-    let listener = listen(ip, flags.tls.insecure_port.or(flags.port), 8080).await?;
+    let ip = flags.plain.insecure_bind_address.or(flags.bind_address).unwrap_or(LOOPBACK);
+    let listener = listen(ip, flags.plain.insecure_port.expect("plain HTTP is explicit")).await?;
     let address = listener.local_addr();
     let kubeconfig = Some(control_plane::kubeconfig(address));
     Ok(Ports { plain: Some(listener), secure: None, address, kubeconfig })
@@ -67,22 +65,34 @@ async fn open_secure(
     role: Role,
     cluster: &mut Description,
 ) -> Result<Ports, String> {
+    // Before anything is written. `Local` refuses a release that it finds in the data.
+    if let Some(release) = flags.version_profile.filter(|release| *release < Version::V1_35) {
+        return Err(explain(local::Error::NoTls(release)));
+    }
     let (tls, ip) = (&flags.tls, flags.bind_address.unwrap_or(LOOPBACK));
-    if let Some(dir) = &tls.cert_dir {
+    let store = Store::of(flags);
+    if let Some(dir) = store.dir() {
         secrets::make_private(dir, certificates::is_key).await;
     }
-    let server = certificates::server(tls, ip)?;
+    let server = certificates::server(tls, &store, ip)?;
     let has_kubeconfig = role == Role::ControlPlane || flags.kubeconfig.is_some();
-    let administrator = has_kubeconfig.then(|| certificates::administrator(tls)).transpose()?;
+    let administrator = has_kubeconfig.then(|| certificates::administrator(&store)).transpose()?;
     let clients = certificates::clients(tls, administrator.as_ref())?;
     let acceptor = Acceptor::new(&server).map_err(|error| error.to_string())?;
     cluster.root_certificate = Some(server.bundle());
-    let listener = listen(ip, tls.secure_port.or(flags.port), 6443).await?;
-    let address = listener.local_addr();
-    let plain = match tls.insecure_port.or(tls.secure_port.and(flags.port)) {
+    // First, so that the default port yields to it.
+    let plain = match flags.plain.insecure_port {
         None | Some(0) => None,
-        port => Some(listen(tls.insecure_bind_address.unwrap_or(LOOPBACK), port, 0).await?),
+        Some(port) => {
+            Some(listen(flags.plain.insecure_bind_address.unwrap_or(LOOPBACK), port).await?)
+        }
     };
+    let port = tls.secure_port.or(flags.port);
+    let listener = match listen(ip, port.unwrap_or(SECURE_PORT)).await {
+        Err(_) if port.is_none() => listen(ip, 0).await?,
+        listener => listener?,
+    };
+    let address = listener.local_addr();
     let reachable = match ip {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => LOOPBACK,
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
@@ -93,6 +103,17 @@ async fn open_secure(
         administrator.map(|it| control_plane::secure_kubeconfig(reachable, &server, &it));
     let secure = Some(SecurePort::new(listener, acceptor, clients));
     Ok(Ports { plain, secure, address, kubeconfig })
+}
+
+/// Returns the message of an error, with the flag that fixes it.
+fn explain(error: local::Error) -> String {
+    match error {
+        local::Error::NoTls(_) => format!(
+            "{error}; to serve plain HTTP, where every client is an administrator, pass \
+             --insecure-port 8080 without --port or a TLS flag"
+        ),
+        error => error.to_string(),
+    }
 }
 
 fn describe(flags: &Flags, role: Role) -> Result<Local, String> {
@@ -136,17 +157,19 @@ fn start_log(verbosity: usize) {
 pub async fn run(flags: Flags, role: Role) -> Result<(), String> {
     start_log(flags.verbosity);
     let mut local = describe(&flags, role)?;
+    if let Some(dir) = flags.data_dir.as_ref().filter(|dir| !dir.join("etcd").is_file()) {
+        // The member restricts its own directory.
+        secrets::make_private(dir, |name| name == "etcd" || name == certificates::IN_DATA).await;
+    }
     let Ports { plain, secure, address, kubeconfig } =
-        match role == Role::Envtest || flags.tls.is_wanted() {
-            true => open_secure(&flags, role, &mut local.cluster).await?,
-            false => open_plain(&flags).await?,
+        match role == Role::ControlPlane && flags.is_plain_only() {
+            true => open_plain(&flags).await?,
+            false => open_secure(&flags, role, &mut local.cluster).await?,
         };
-    if let Some(open) = plain.as_ref().map(|listener| listener.local_addr())
-        && !open.ip().to_canonical().is_loopback()
-    {
+    if let Some(open) = plain.as_ref().map(|listener| listener.local_addr()) {
         warn(&format!(
-            "{open} has no authentication, so every client that reaches it is an administrator; \
-             --secure-port serves TLS with certificates instead"
+            "--insecure-port: {open} has no authentication, so every client that reaches it is an \
+             administrator"
         ));
     }
     let is_secure = secure.is_some();
@@ -163,12 +186,6 @@ pub async fn run(flags: Flags, role: Role) -> Result<(), String> {
     if !is_embedded {
         // A script may wait for this line before it starts etcd.
         publish()?;
-    }
-    if let Some(dir) =
-        flags.data_dir.as_ref().filter(|dir| is_embedded && !dir.join("etcd").is_file())
-    {
-        // The member restricts its own directory.
-        secrets::make_private(dir, |name| name == "etcd").await;
     }
     let has_started = AtomicBool::new(false);
     let prepare = |choice: Choice, cluster: &mut Description| {
@@ -192,7 +209,7 @@ pub async fn run(flags: Flags, role: Role) -> Result<(), String> {
     };
     let cluster = local.run_on(plain, secure, prepare, stopped());
     tokio::select! {
-        result = cluster => result.map_err(|error| error.to_string()),
+        result = cluster => result.map_err(explain),
         result = report_wait => result,
     }
 }

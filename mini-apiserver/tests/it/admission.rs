@@ -98,7 +98,7 @@ fn run(client: impl Fn() -> Client) {
 #[test]
 #[ignore = "slow"]
 fn webhooks_policies_and_conversions_work() {
-    let program = Program::start("admission", &["--no-nodes"]);
+    let program = Program::plain("admission", &["--no-nodes"]);
     run(|| Client::plain(program.address()));
 }
 

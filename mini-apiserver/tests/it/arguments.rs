@@ -45,14 +45,14 @@ async fn run_pods(client: &Client) -> Vec<Value> {
 async fn killed_program_with_a_data_directory_keeps_its_objects() {
     let dir = std::env::temp_dir().join(format!("mini-apiserver-data-{}", std::process::id()));
     let arguments = ["--nodes", "1", "--data-dir", dir.to_str().expect("UTF-8")];
-    let program = Program::start("before", &arguments);
+    let program = Program::plain("before", &arguments);
     let (_env, client) = program.client().await;
     create_map(&client).await;
     for pod in run_pods(&client).await {
         assert_eq!(pod["spec"]["nodeName"], "node-1", "there is one node");
     }
     drop(program);
-    let program = Program::start("after", &arguments);
+    let program = Program::plain("after", &arguments);
     let (_env, client) = program.client().await;
     client.get(MAP).await.expect("it is kept");
     drop(program);
@@ -71,7 +71,7 @@ async fn programs_with_the_same_etcd_servers_share_their_objects() {
     let cluster = Description::new(address).etcd_member(member);
     let address = address.to_string();
     let arguments = ["--etcd-servers", &address, "--no-nodes"];
-    let [first, second] = ["one", "two"].map(|name| Program::start(name, &arguments));
+    let [first, second] = ["one", "two"].map(|name| Program::plain(name, &arguments));
     // The programs wait for an etcd that is not up yet.
     let tasks = env.tasks();
     let member = spawn(&tasks, env.clone(), cluster.etcd_program().expect("a member"));
@@ -89,9 +89,9 @@ async fn programs_with_the_same_etcd_servers_share_their_objects() {
 async fn second_program_on_a_data_directory_is_refused() {
     let dir = std::env::temp_dir().join(format!("mini-apiserver-twice-{}", std::process::id()));
     let arguments = ["--no-nodes", "--data-dir", dir.to_str().expect("UTF-8")];
-    let program = Program::start("first", &arguments);
+    let program = Program::plain("first", &arguments);
     let (_env, client) = program.client().await;
-    let message = refusal(&arguments);
+    let message = refusal(&[&arguments[..], &["--port=0"]].concat());
     assert!(message.contains("another process is using the data directory"), "{message}");
     create_map(&client).await;
     drop(program);
@@ -103,14 +103,16 @@ async fn data_directory_keeps_its_release_and_refuses_another() {
     let dir = std::env::temp_dir().join(format!("mini-apiserver-release-{}", std::process::id()));
     let data = ["--data-dir", dir.to_str().expect("UTF-8")];
     let with = |release| [&data[..], &["--version-profile", release]].concat();
-    let program = Program::start("old", &with("1.8"));
+    let program = Program::plain("old", &with("1.8"));
     create_map(&program.client().await.1).await;
     drop(program);
 
     let message = refusal(&with("1.35"));
     assert!(message.contains("holds data from Kubernetes 1.8"), "{message}");
+    let message = refusal(&data);
+    assert!(message.contains("1.8") && message.contains("pass --insecure-port"), "{message}");
 
-    let program = Program::start("again", &data);
+    let program = Program::plain("again", &data);
     let (_env, client) = program.client().await;
     assert_eq!(client.get("/version").await.expect("it is served")["minor"], "8");
     client.get(MAP).await.expect("it is kept");

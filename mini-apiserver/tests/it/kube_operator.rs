@@ -161,7 +161,7 @@ async fn use_palettes(client: Client) -> kube::Result<()> {
 
 #[tokio::test]
 async fn controller_with_finalizer_events_and_apply_owns_config_maps() {
-    let program = Program::start("kube-operator", &["--no-nodes"]);
+    let program = Program::plain("kube-operator", &["--no-nodes"]);
     let config = Kubeconfig::read_from(program.kubeconfig()).expect("a kubeconfig");
     let config = kube::Config::from_custom_kubeconfig(config, &KubeConfigOptions::default()).await;
     let client = Client::try_from(config.expect("a context")).expect("a client");

@@ -157,7 +157,7 @@ async fn ten_thousand_watches_need_little_memory() {
     let files = rlimit::increase_nofile_limit(u64::MAX).expect("a limit");
     // The program has the same limit. Both need some files for themselves.
     let count = usize::try_from(files.saturating_sub(500)).unwrap_or(usize::MAX).min(10_000);
-    let program = Program::start("watches", &["--no-nodes"]);
+    let program = Program::plain("watches", &["--no-nodes"]);
     let (env, client) = program.client().await;
     let (address, before) = (program.address(), program.memory());
     let pool = Pool::new(&env, 0, Duration::ZERO);
@@ -186,7 +186,7 @@ async fn ten_thousand_watches_need_little_memory() {
 async fn unread_responses_need_little_memory() {
     const READERS: usize = 50;
     const OBJECTS: usize = 5;
-    let program = Program::start("readers", &["--no-nodes"]);
+    let program = Program::plain("readers", &["--no-nodes"]);
     let (env, client) = program.client().await;
     for number in 0..OBJECTS {
         client.create(MAPS, &long_map(number)).await.expect("it is valid");
@@ -212,7 +212,7 @@ async fn memory_levels_off_under_updates_of_one_object() {
     const FIRST: usize = 1_000;
     const UPDATES: usize = 3_000;
     const BYTES: usize = 100_000;
-    let program = Program::start("updates", &["--no-nodes"]);
+    let program = Program::plain("updates", &["--no-nodes"]);
     let (_env, client) = program.client().await;
     client.create(MAPS, &json!({ "metadata": { "name": "busy" } })).await.expect("it is valid");
     let (mut before, text) = (0, "x".repeat(BYTES));
@@ -232,7 +232,7 @@ async fn memory_levels_off_under_updates_of_one_object() {
 async fn idle_connections_leave_descriptors_for_the_storage() {
     let dir = std::env::temp_dir().join(format!("mini-apiserver-idle-{}", std::process::id()));
     let arguments = ["--no-nodes", "--data-dir", dir.to_str().expect("UTF-8")];
-    let program = Program::start_with_files("idle", &arguments, Some(300));
+    let program = Program::plain_with_files("idle", &arguments, Some(300));
     let (env, client) = program.client().await;
     let mut idle = Vec::new();
     for _ in 0..400 {

@@ -16,7 +16,7 @@ const PATH: &str = env!("CARGO_BIN_EXE_mini-apiserver");
 /// Runs the program with arguments that it must refuse, and returns its message.
 pub fn refusal(arguments: &[&str]) -> String {
     let mut command = Command::new(PATH);
-    command.args(["--port", "0"]).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the program starts");
     let mut line = String::new();
     BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut line).expect("its output");
@@ -36,19 +36,28 @@ pub struct Program {
 }
 
 impl Program {
-    /// Starts the program on a free port. `name` is that of its folder.
+    /// Starts the program with its default, TLS, on a free port. `name` is that of its folder.
     pub fn start(name: &str, arguments: &[&str]) -> Self {
-        Program::start_with_files(name, arguments, None)
+        Program::spawn(name, "--port=0", arguments, None)
     }
 
-    /// As [`Program::start`], with a limit on its open files.
-    pub fn start_with_files(name: &str, arguments: &[&str], files: Option<u32>) -> Self {
+    /// As [`Program::start`], with plain HTTP, which [`Program::client`] needs.
+    pub fn plain(name: &str, arguments: &[&str]) -> Self {
+        Program::plain_with_files(name, arguments, None)
+    }
+
+    /// As [`Program::plain`], with a limit on its open files.
+    pub fn plain_with_files(name: &str, arguments: &[&str], files: Option<u32>) -> Self {
+        Program::spawn(name, "--insecure-port=0", arguments, files)
+    }
+
+    fn spawn(name: &str, port: &str, arguments: &[&str], files: Option<u32>) -> Self {
         let dir = std::env::temp_dir().join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a folder for the clients");
         let limit = files.map_or(String::new(), |files| format!("ulimit -n {files} && "));
         let mut child = Command::new("sh")
             .args(["-c", &format!(r#"{limit}exec "$@""#), "sh", PATH])
-            .args(["--port", "0", "--kubeconfig"])
+            .args([port, "--kubeconfig"])
             .arg(dir.join("kubeconfig"))
             .args(arguments)
             .stdout(Stdio::piped())
@@ -84,6 +93,11 @@ impl Program {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         (env, client)
+    }
+
+    /// Returns the program's process ID.
+    pub fn id(&self) -> u32 {
+        self.child.id()
     }
 
     /// Returns the CPU time of the program's main thread.

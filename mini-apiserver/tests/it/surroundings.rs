@@ -73,7 +73,7 @@ fn new_and_older_secrets_belong_to_their_user_alone() {
     for path in secrets() {
         fs::set_permissions(path, Permissions::from_mode(0o755)).expect("it exists");
     }
-    fs::write(dir.path().join("config"), "older").expect("room");
+    fs::write(dir.path().join("config"), "kind: Config").expect("room");
     let opened_before = File::open(dir.path().join("config")).expect("it exists");
     let messages = Run::start(&dir, "", flags).end();
     for place in [
@@ -85,7 +85,84 @@ fn new_and_older_secrets_belong_to_their_user_alone() {
         assert!(messages.contains(&format!("changed {place}")), "{place}\n{messages}");
     }
     assert_eq!(secrets().into_iter().find(|path| is_open(path)), None);
-    assert_eq!(std::io::read_to_string(opened_before).expect("text"), "older");
+    assert_eq!(std::io::read_to_string(opened_before).expect("text"), "kind: Config");
+}
+
+#[test]
+fn default_kubeconfig_and_certificates_beside_the_data_belong_to_their_user_alone() {
+    let dir = tempdir().expect("a directory");
+    let run = Run::start(&dir, "umask 0", "--port 0 --data-dir data");
+    let files = tree(&dir.path().join("data"));
+    let open = Vec::from_iter(files.iter().filter(|path| is_open(path)));
+    assert!(open.iter().all(|path| path.extension() == Some("crt".as_ref())), "{open:?}");
+    assert!(files.iter().any(|path| path.ends_with("mini-apiserver-admin.key")));
+    assert!(!is_open(&run.kubeconfig));
+}
+
+/// A kubeconfig with another cluster, and with a user that an earlier start has written.
+const KUBECONFIG: &str = "\
+apiVersion: v1
+kind: Config
+current-context: work
+preferences: {colors: true}
+clusters: [{name: work, cluster: {server: 'https://work.example', certificate-authority: ca.crt}}]
+contexts: [{name: work, context: {cluster: work, user: mine, namespace: '007'}}]
+users:
+- {name: mini-apiserver, user: {token: stale}}
+- {name: mine, user: {token: made-up, exec: {command: login, args: ['yes', '1e3', ''], env: null}}}
+";
+
+#[test]
+fn existing_kubeconfig_keeps_the_entries_of_others() {
+    let parse = |bytes: &[u8]| apimachinery::yaml::parse(bytes, &mut Vec::new()).expect("YAML");
+    let before = parse(KUBECONFIG.as_bytes());
+    let utf16 = format!("\u{feff}{KUBECONFIG}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for content in [
+        KUBECONFIG.into(),
+        format!("\u{feff}# mine\n---\n{KUBECONFIG}---\n").replace('\n', "\r\n").into_bytes(),
+        before.to_string().into_bytes(),
+        utf16,
+    ] {
+        let dir = tempdir().expect("a directory");
+        fs::write(dir.path().join("config"), &content).expect("room");
+        for _ in 0..2 {
+            let run = Run::start(&dir, "ln -sf config link", "--port 0 --kubeconfig link");
+            assert!(run.kubeconfig.is_symlink() && !is_open(&run.kubeconfig));
+        }
+        let written = fs::read(dir.path().join("config")).expect("it exists");
+        assert_eq!(written[0] == b'{', content[0] == b'{', "it keeps its format");
+        let (mut after, mut expected) = (parse(&written), before.clone());
+        let own = after["users"][0]["user"].take();
+        assert!(own["client-key-data"].is_string() && own["token"].is_null(), "{own}");
+        for list in ["clusters", "contexts"] {
+            let added = after[list].as_array_mut().and_then(Vec::pop).expect("an entry");
+            assert_eq!(added["name"], "mini-apiserver");
+        }
+        expected["users"][0]["user"].take();
+        expected["current-context"] = "mini-apiserver".into();
+        assert_eq!(after, expected);
+    }
+}
+
+#[test]
+fn file_that_would_lose_content_is_refused_as_a_kubeconfig() {
+    for (content, cause) in [
+        ("my notes".to_owned(), "no `kind: Config`"),
+        ("[1]".to_owned(), "no `kind: Config`"),
+        ("kind: Secret\ndata: {}".to_owned(), "no `kind: Config`"),
+        ("kind: Config\nusers: {mine: made-up}".to_owned(), "`users` is not a list"),
+        (KUBECONFIG.replace("true}", "true"), "yaml: line"),
+        (format!("{KUBECONFIG}{KUBECONFIG}"), "already set"),
+        (format!("{KUBECONFIG}---\n{KUBECONFIG}"), "more than one YAML document"),
+    ] {
+        let dir = tempdir().expect("a directory");
+        fs::write(dir.path().join("config"), &content).expect("room");
+        let mut run = Run::start(&dir, "", "--port 0 --kubeconfig config");
+        assert_eq!(run.kubeconfig, Path::new(""), "{content}");
+        let messages = run.end();
+        assert!(messages.contains("config: cannot add") && messages.contains(cause), "{messages}");
+        assert_eq!(fs::read_to_string(dir.path().join("config")).expect("it exists"), content);
+    }
 }
 
 #[test]
@@ -155,7 +232,7 @@ fn connections_above_the_limit_get_one_warning() {
     let config = fs::read(&run.kubeconfig).expect("a kubeconfig");
     let config: serde_json::Value = serde_json::from_slice(&config).expect("JSON");
     let url = config["clusters"][0]["cluster"]["server"].as_str().expect("a server");
-    let address = url.trim_start_matches("http://");
+    let address = url.trim_start_matches("https://");
     let connect = |_| TcpStream::connect(address).expect("the kernel accepts it");
     let mut idle: Vec<TcpStream> = (0..40).map(connect).collect();
     let _ = idle[39].read_to_end(&mut Vec::new());

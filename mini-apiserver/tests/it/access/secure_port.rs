@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -102,7 +103,7 @@ async fn kubeconfig_outlasts_a_restart_with_the_same_certificate_folder() {
 /// The stored certificates are valid until the year 4096.
 #[tokio::test]
 async fn certificate_folder_of_an_earlier_release_is_used_unchanged() {
-    for release in ["1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9"] {
+    for release in ["1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2"] {
         let stored = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join(format!("tests/stored/{release}-certificates"));
         let names = [
@@ -158,17 +159,98 @@ fn bad_file_is_refused_with_its_flag_and_the_cause() {
             "{message}"
         );
     }
-    let message = refusal(&["--secure-port=0", "--version-profile=1.7"]);
-    assert!(message.contains("not supported for Kubernetes 1.7"), "{message}");
     let message = refusal(&["--disable-admission-plugins=ServiceAcount"]);
     assert!(message.contains("plugin \"ServiceAcount\" is unknown"), "{message}");
 }
 
+#[tokio::test]
+async fn default_port_refuses_requests_without_credentials() {
+    let program = Program::start("default-port", &["--no-nodes"]);
+    let (tls, admin) = read_kubeconfig(&program);
+    assert_eq!(get(&program, &tls, Some(&admin), SECRETS).await.0, 200);
+    assert_eq!(get(&program, &tls, None, SECRETS).await.0, 403);
+    for (name, value, status) in
+        [("impersonate-user", "admin", 403), ("authorization", "Bearer admin", 401)]
+    {
+        let client = Client::new(program.address(), Some(tls.clone()));
+        let sent = client.send(Request::get(SECRETS).header(name, value), String::new()).await;
+        assert_eq!(sent.expect("a response").0, status, "{name}");
+    }
+    let sent = Client::new(program.address(), None).send(Request::get(SECRETS), String::new());
+    assert!(!matches!(sent.await, Ok((200, _))));
+}
+
+/// Returns the listening sockets of a program: the hexadecimal address for TCP, or a Unix socket's flags.
+fn listeners(program: &Program) -> Vec<String> {
+    let process = Path::new("/proc").join(program.id().to_string());
+    let descriptors = process.join("fd").read_dir().expect("it runs").flatten();
+    let own = Vec::from_iter(descriptors.filter_map(|entry| entry.path().read_link().ok()));
+    let mut found = Vec::new();
+    for (table, listening, address, inode) in
+        [("tcp", "0A", 1, 9), ("tcp6", "0A", 1, 9), ("unix", "00010000", 3, 6)]
+    {
+        let text = std::fs::read_to_string(process.join("net").join(table)).unwrap_or_default();
+        for line in text.lines().skip(1) {
+            let columns = Vec::from_iter(line.split_whitespace());
+            let socket = format!("socket:[{}]", columns[inode]);
+            if columns[3] == listening && own.contains(&socket.into()) {
+                found.push(columns[address].to_owned());
+            }
+        }
+    }
+    found
+}
+
+#[tokio::test]
+async fn embedded_etcd_and_nodes_have_no_port_of_their_own() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let data = dir.path().display().to_string();
+    for arguments in [&[][..], &["--data-dir", &data], &["--insecure-port=0"]] {
+        let program = Program::start("one-port", arguments);
+        let (tls, admin) = read_kubeconfig(&program);
+        while get(&program, &tls, Some(&admin), "/api/v1/nodes/node-3").await.0 != 200 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        let loopback = u32::from_ne_bytes([127, 0, 0, 1]);
+        assert_eq!(
+            listeners(&program),
+            [format!("{loopback:08X}:{:04X}", program.address().port())]
+        );
+    }
+}
+
+#[tokio::test]
+async fn credentials_outlast_a_restart_with_the_same_data_directory() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let data = dir.path().display().to_string();
+    let start =
+        |more: &[&str]| Program::start("kept-data", &[&["--data-dir", &data], more].concat());
+    let (tls, admin) = read_kubeconfig(&start(&[]));
+    assert_eq!(get(&start(&[]), &tls, Some(&admin), SECRETS).await.0, 200);
+    let moved = start(&["--bind-address=127.0.0.3"]);
+    let (tls, _) = read_kubeconfig(&moved);
+    assert_eq!(get(&moved, &tls, Some(&admin), SECRETS).await.0, 200, "it covers the address");
+}
+
 #[test]
-fn plain_port_beyond_loopback_gets_a_warning() {
+fn release_without_tls_needs_the_flag_for_plain_http() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let data = dir.path().join("data");
+    let old = ["--version-profile=1.7", "--data-dir", data.to_str().expect("UTF-8")];
+    for flags in [&[][..], &["--port=0"], &["--secure-port=0", "--insecure-port=0"]] {
+        let message = refusal(&[&old, flags].concat());
+        assert!(
+            message.contains("Kubernetes 1.7") && message.contains("--insecure-port"),
+            "{message}"
+        );
+        assert!(!data.exists());
+    }
+}
+
+#[test]
+fn plain_port_gets_a_warning() {
     // With this directory the program ends before it serves a request.
     let start = |flags: &[&str]| refusal(&[&["--data-dir", "/dev/null/none"], flags].concat());
-    assert!(start(&["--bind-address=0.0.0.0"]).contains("has no authentication"));
-    assert!(!start(&["--bind-address=0.0.0.0", "--secure-port=0"]).contains("warning"));
+    assert!(start(&["--insecure-port=0"]).contains("has no authentication"));
     assert!(!start(&[]).contains("warning"));
 }
