@@ -146,6 +146,13 @@ impl Description {
         let mut settings = self.settings.clone();
         let certificate = self.root_certificate.clone().unwrap_or_default();
         let has_accounts = self.has_controllers && self.controllers.has(Controller::ServiceAccount);
+        if let Some(identity) = &mut settings.identity
+            && self.has_controllers
+            && self.controllers.has(Controller::RootCertificatePublisher)
+        {
+            // A start with plain HTTP has no certificate.
+            identity.root_certificate = self.root_certificate.clone().filter(|pem| !pem.is_empty());
+        }
         settings.token_secrets = has_accounts.then_some(certificate);
         settings
     }

@@ -26,7 +26,8 @@ pub fn apply(flags: &Flags, cluster: &mut Description) -> Result<(), String> {
     settings.warns_about_fields = cluster.controllers != Controllers::NONE || cluster.nodes > 0;
     let file = flags.tls.client_ca_file.as_ref();
     let client_authorities = file.map(|file| read("client-ca-file", file, Ok)).transpose()?;
-    settings.identity = Some(Identity { host: host_name(), client_authorities });
+    settings.identity =
+        Some(Identity { host: host_name(), client_authorities, root_certificate: None });
     settings.notices.iter().for_each(|notice| warn(notice));
     settings.notices.extend(ignored::notices(std::env::args_os().collect()));
     settings.notices.iter_mut().for_each(|notice| notice.insert_str(0, "mini-apiserver: "));

@@ -176,8 +176,10 @@ async fn default_port_refuses_requests_without_credentials() {
         let sent = client.send(Request::get(SECRETS).header(name, value), String::new()).await;
         assert_eq!(sent.expect("a response").0, status, "{name}");
     }
-    let sent = Client::new(program.address(), None).send(Request::get(SECRETS), String::new());
-    assert!(!matches!(sent.await, Ok((200, _))));
+    let mut plain = std::net::TcpStream::connect(program.address()).expect("it listens");
+    plain.write_all(format!("GET {SECRETS} HTTP/1.1\r\n\r\n").as_bytes()).expect("it reads");
+    let response = std::io::read_to_string(plain).expect("a response");
+    assert!(response.contains(" 400 Bad Request"), "{response}");
 }
 
 /// Returns the listening sockets of a program: the hexadecimal address for TCP, or a Unix socket's flags.
@@ -230,6 +232,32 @@ async fn credentials_outlast_a_restart_with_the_same_data_directory() {
     let moved = start(&["--bind-address=127.0.0.3"]);
     let (tls, _) = read_kubeconfig(&moved);
     assert_eq!(get(&moved, &tls, Some(&admin), SECRETS).await.0, 200, "it covers the address");
+}
+
+#[tokio::test]
+async fn namespaces_from_a_start_without_tls_get_the_certificate() {
+    const ROOT: &str = "/api/v1/namespaces/default/configmaps/kube-root-ca.crt";
+    let dir = tempfile::tempdir().expect("a folder");
+    let arguments = ["--no-nodes", "--data-dir", dir.path().to_str().expect("UTF-8")];
+    let program = Program::plain("root-first", &arguments);
+    let (_env, client) = program.client().await;
+    while client.get(ROOT).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    drop(program);
+    let program = Program::start("root-second", &arguments);
+    let (tls, admin) = read_kubeconfig(&program);
+    let client = Client::new(program.address(), tls.with_certificate(&admin).ok());
+    let published = loop {
+        let (_, map) = client.send(Request::get(ROOT), String::new()).await.expect("a response");
+        let mut map: Value = serde_json::from_slice(&map).expect("JSON");
+        if map["data"]["ca.crt"] != "" {
+            break map["data"]["ca.crt"].take();
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    };
+    let trusting = Connector::new(published.as_str().expect("text").as_bytes()).expect("a bundle");
+    assert_eq!(get(&program, &trusting, Some(&admin), SECRETS).await.0, 200);
 }
 
 #[test]

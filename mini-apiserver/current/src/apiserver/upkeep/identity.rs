@@ -1,4 +1,5 @@
 //! The objects in `kube-system` by which kube-apiserver describes itself: its Lease and two ConfigMaps.
+//! Also updates the copies of its certificate, which can change between starts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,8 @@ pub struct Identity {
     pub host: String,
     /// The content of `--client-ca-file`. Without it, `extension-apiserver-authentication` is absent.
     pub client_authorities: Option<String>,
+    /// The content of each namespace's `kube-root-ca.crt`; `None` leaves stored ones alone.
+    pub root_certificate: Option<String>,
 }
 
 /// Creates the objects, and returns a task that renews the Lease. Its next round makes up for a failure of etcd.
@@ -52,10 +55,34 @@ pub async fn start(server: Arc<Server>, identity: Identity) -> impl Future<Outpu
     }
     renew(&server, &identity.host, &holder).await;
     async move {
+        if let Some(certificate) = &identity.root_certificate {
+            update_root_certificates(&server, certificate).await;
+        }
         loop {
             tokio::time::sleep(PERIOD).await;
             renew(&server, &identity.host, &holder).await;
         }
+    }
+}
+
+/// Replaces the certificate of an earlier start. The publisher only creates the ConfigMaps that are missing.
+async fn update_root_certificates(server: &Server, certificate: &str) {
+    let any = target(server, ("", "configmaps"), "kube-root-ca.crt");
+    let data = json!({ "ca.crt": certificate });
+    server.cache.reached(1).await;
+    for (_, map) in server.cache.list(&any.resource.prefix("")).0 {
+        let metadata = &map.value["metadata"];
+        if metadata["name"] != any.name || map.value["data"] == data {
+            continue;
+        }
+        let namespace = crate::text(&metadata["namespace"]).to_owned();
+        let stale = Target { namespace, ..target(server, ("", "configmaps"), &any.name) };
+        let updated = write::change(server, &stale, false, |old| {
+            let mut new = old.value.clone();
+            new["data"] = data.clone();
+            Ok(new)
+        });
+        let _ = updated.await;
     }
 }
 
