@@ -1,4 +1,4 @@
-//! A small etcd: members that run on `harness-env`, and historical clients of the v3 API.
+//! Internal to anatomy: etcd members that run on `harness-env`, and historical clients of the v3 API.
 //!
 //! A member has a Raft log, a multi-version store, leases and watches, and serves etcd's gRPC API
 //! ([`server::run`]). A [`Profile`] selects the version: 3.1, 3.2 or 3.4, with the differences that
@@ -12,10 +12,8 @@
 pub mod client;
 mod command_line;
 pub mod defects;
-#[doc(hidden)]
 pub mod environment;
 pub mod flags;
-mod former_names;
 pub mod lease;
 pub mod logging;
 pub mod mvcc;

@@ -52,10 +52,6 @@ impl Output {
 ///
 /// # Panics
 /// As [`start_with`].
-pub fn start(logger: Logger, level: Level) {
-    start_at(logger, level, vec![Output::Stderr]);
-}
-
 pub(crate) fn start_at(logger: Logger, level: Level, outputs: Vec<Output>) {
     let level = match level {
         Level::Debug => tracing::Level::DEBUG,

@@ -40,7 +40,7 @@ impl Profile {
     }
 
     /// Returns the version of a cluster with only such members.
-    pub fn cluster_version(self) -> &'static str {
+    pub(crate) fn cluster_version(self) -> &'static str {
         match self {
             Profile::V3_1_8 => "3.1.0",
             Profile::V3_2_9 => "3.2.0",
@@ -52,7 +52,7 @@ impl Profile {
     ///
     /// From 3.2.3 on a plaintext member advertises the maximum value (etcd-io/etcd#8238); before
     /// that the frame does not contain the setting.
-    pub fn sends_stream_limit(self) -> Option<u32> {
+    pub(crate) fn sends_stream_limit(self) -> Option<u32> {
         match self {
             Profile::V3_1_8 => None,
             Profile::V3_2_9 | Profile::V3_4 => Some(u32::MAX),
@@ -82,7 +82,7 @@ impl Profile {
     }
 
     /// Whether members can be added as learners.
-    pub fn has_learners(self) -> bool {
+    pub(crate) fn has_learners(self) -> bool {
         self >= Profile::V3_4
     }
 }

@@ -60,11 +60,6 @@ impl Path {
     pub fn of_host(host: &str) -> Option<Self> {
         (!host.is_empty()).then(|| Path(format!("/svc/{}", host.to_ascii_lowercase())))
     }
-
-    /// Returns the path as text.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
 }
 
 impl fmt::Display for Path {

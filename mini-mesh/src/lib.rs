@@ -1,4 +1,4 @@
-//! A small linkerd 0.9.1 or 1.0.0: an HTTP proxy that finds services through the Kubernetes API.
+//! Internal to anatomy: linkerd 0.9.1 or 1.0.0, an HTTP proxy that finds services through the Kubernetes API.
 //!
 //! ```text
 //!  request ─ proxy ─ router ─ binding ─ balancer ─ endpoint ─ connection pool
@@ -9,14 +9,14 @@
 //! No code fails a request on purpose: requests fail by linkerd's own mechanisms. Like linkerd, the
 //! crate has its own parser for Endpoints, which finds incompatible responses only at run time.
 
-pub mod backoff;
-pub mod balance;
+mod backoff;
+mod balance;
 mod config;
-pub mod dtab;
-pub mod k8s;
-pub mod namer;
-pub mod proxy;
-pub mod router;
+mod dtab;
+mod k8s;
+mod namer;
+mod proxy;
+mod router;
 
 pub use config::{Config, Error, UnknownVersion, Version};
 pub use proxy::{Server, run};

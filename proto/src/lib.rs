@@ -1,4 +1,4 @@
-//! Wire formats: the etcd v3 API, Raft messages, Kubernetes objects in etcd, server reflection.
+//! Internal to anatomy: the wire formats of etcd, Raft, stored Kubernetes objects and server reflection.
 //!
 //! Packages, messages, field numbers and types are those of the real systems, so that their tools can
 //! talk to the simulated programs. Repeated fields are `Vec`, bytes are [`bytes::Bytes`], and maps are

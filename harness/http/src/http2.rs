@@ -26,7 +26,6 @@ use crate::{Http2Limits, dial};
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Detects a dead connection with pings, like `ReadIdleTimeout` and `PingTimeout` in Go's HTTP/2 transport.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct HealthCheck {
     /// The client sends a ping after receiving nothing for this long.
@@ -58,7 +57,6 @@ impl SharedConnection {
     }
 
     /// Like [`SharedConnection::new`], with an optional health check.
-    #[doc(hidden)]
     pub fn with_health_check(
         env: &Env,
         server: SocketAddr,

@@ -13,7 +13,6 @@ use hyper::{client, server};
 const CONNECTION_WINDOW: u32 = 128 << 20;
 
 /// The limits of an HTTP/2 connection. Apply them after all other settings of a builder.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Http2Limits {
     /// The largest headers of a request, in bytes.

@@ -1,4 +1,4 @@
-//! HTTP over `harness-env`: a pool of HTTP/1.1 connections, a shared HTTP/2 connection and an accept loop.
+//! Internal to anatomy: HTTP over `harness-env`, with pooled HTTP/1.1, shared HTTP/2 and an accept loop.
 //!
 //! Each program chooses its timeouts, its limits on bodies and its retries of processed requests, because they
 //! model different clients and servers.
@@ -12,11 +12,8 @@ mod serve;
 mod stall;
 
 pub use dial::dial;
-#[doc(hidden)]
-pub use http2::HealthCheck;
-pub use http2::SharedConnection;
-#[doc(hidden)]
+pub use http2::{HealthCheck, SharedConnection};
 pub use http2_limits::Http2Limits;
 pub use peek::{PREFACE, peek};
 pub use pool::{Connection, Pool};
-pub use serve::{Limits, accept, serve, serve_stream, serve_within, try_serve};
+pub use serve::{Limits, accept, serve, serve_stream, serve_within};

@@ -66,21 +66,11 @@ where
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
-    try_serve(tasks, listener, move |request| service(request).map(Ok::<_, Infallible>)).await;
-}
-
-/// As [`serve`]. If `service` returns an error, its connection closes without a response.
-pub async fn try_serve<S, F, B, E>(tasks: &Tasks, listener: Box<dyn Listener>, service: S)
-where
-    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
-    F: Future<Output = Result<Response<B>, E>> + Send + 'static,
-    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
-    E: Into<BoxError> + 'static,
-{
+    let service = move |request| service(request).map(Ok::<_, Infallible>);
     serve_within(tasks, listener, Limits::default(), service).await;
 }
 
-/// As [`try_serve`], with other limits.
+/// As [`serve`], with other limits. If `service` returns an error, its connection closes without a response.
 pub async fn serve_within<S, F, B, E>(
     tasks: &Tasks,
     listener: Box<dyn Listener>,

@@ -1,12 +1,10 @@
-//! The parts of `mini-apiserver` that serve all releases. Use them through that crate.
+//! Internal to anatomy: the parts of `mini-apiserver` that serve all releases. Use them through that crate.
 
 pub mod controller;
 pub mod election;
-#[doc(hidden)]
 pub mod footprint;
 pub mod kubelet;
 pub mod rest_client;
-#[doc(hidden)]
 pub mod scheduler;
 pub mod server;
 pub mod storage;

@@ -1,12 +1,10 @@
-//! Kubernetes 1.35: its apiserver, its controllers and its scheduler.
+//! Internal to anatomy: the apiserver, the controllers and the scheduler of Kubernetes 1.35.
 
 pub mod apiserver;
-#[doc(hidden)]
 pub mod autoscaler;
 mod finalizers;
 pub mod housekeeping;
 pub mod rbac;
-#[doc(hidden)]
 pub mod scheduler;
 pub mod selection;
 mod unreadable;

@@ -1,9 +1,8 @@
-//! Kubernetes 1.2 to 1.10 with their bugs: the apiserver and the controllers.
+//! Internal to anatomy: the apiserver and the controllers of Kubernetes 1.2 to 1.10, with their bugs.
 
 pub mod apiserver;
-pub mod cacher;
-#[doc(hidden)]
+mod cacher;
 pub mod controllers;
 pub mod objects;
-pub mod registry;
-pub mod status;
+mod registry;
+mod status;

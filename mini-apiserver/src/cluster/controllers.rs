@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use harness_env::Env;
 use harness_env::host::BoxFuture;
 
-pub use crate::common::controller::{Error, queue};
+pub use crate::common::controller::Error;
 use crate::common::election::Elector;
 pub use crate::common::election::LeaderLock;
 use crate::common::rest_client::{Client, Identity};
@@ -45,31 +45,10 @@ pub struct Config {
     pub version: Version,
 }
 
-/// Runs a controller-manager.
+/// Runs a controller-manager. The housekeeping controllers of 1.35 keep the default rate limit.
 ///
 /// # Errors
 /// [`Error::LeaseLost`] when it loses its lease.
-pub fn run(env: Env, config: Config) -> BoxFuture<'static, Result<(), Error>> {
-    let housekeeping = housekeeping::Config::new(config.server);
-    run_with(env, config, housekeeping)
-}
-
-/// As [`run`], with settings for the housekeeping controllers of 1.35.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_with(
-    env: Env,
-    config: Config,
-    housekeeping: housekeeping::Config,
-) -> BoxFuture<'static, Result<(), Error>> {
-    run_with_rate_limit(env, config, housekeeping, RateLimit::default())
-}
-
-/// As [`run_with`], with another rate limit. The housekeeping controllers of 1.35 keep the default.
-///
-/// # Errors
-/// As [`run`].
 pub fn run_with_rate_limit(
     env: Env,
     config: Config,

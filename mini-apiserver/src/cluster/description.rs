@@ -8,10 +8,10 @@ use harness_env::host::BoxFuture;
 use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
 
-use super::apiserver;
 use super::node::{node_of_release, node_with_engine};
+use super::{apiserver, scheduler};
+use crate::common::kubelet;
 use crate::common::rest_client::{Client, Identity};
-use crate::common::{kubelet, scheduler};
 use crate::current::selection::{Controller, Controllers};
 use crate::current::{housekeeping, workloads};
 use crate::{Version, legacy};
@@ -223,7 +223,7 @@ impl Description {
         let (address, release) = (self.address, self.apiserver.version);
         Program::new("kube-scheduler", move |env| async move {
             let client = client(&env, "kube-scheduler", address, release);
-            scheduler::run_alone_release(env, client, release).await;
+            scheduler::run_alone(env, client, release).await;
             Ok(())
         })
     }
@@ -257,7 +257,8 @@ impl Description {
     fn kubelet(&self, number: u8, config: kubelet::Config) -> Program {
         let (release, rules) = (self.apiserver.version, self.container_rules.clone());
         let program = Program::new("kubelet", move |env| {
-            let kubelet = kubelet::run_with(env, config.clone(), release, rules.clone());
+            let limit = kubelet::RateLimit::default();
+            let kubelet = kubelet::run(env, config.clone(), release, rules.clone(), limit);
             async move { kubelet.await.map_err(|error| error.to_string()) }
         });
         Program { node: Some(number), ..program }

@@ -97,27 +97,14 @@ impl Local {
         listener: Box<dyn Listener>,
         stop: impl Future<Output = ()> + Send + 'a,
     ) -> BoxFuture<'a, Result<(), Error>> {
-        self.run_with(listener, |_, _| Ok(()), stop)
+        self.run_on(Some(listener), None, |_, _| Ok(()), stop)
     }
 
-    /// As [`Local::run`]. `prepare` learns the release before the apiserver starts, and can change the
-    /// cluster except for its etcd.
+    /// As [`Local::run`], on a plain port, a port with TLS, or both. `prepare` learns the release before the
+    /// apiserver starts, and can change the cluster except for its etcd.
     ///
     /// # Errors
-    /// As [`Local::run`], and the error of `prepare`.
-    pub fn run_with<'a>(
-        self,
-        listener: Box<dyn Listener>,
-        prepare: impl FnOnce(Choice, &mut Description) -> Result<(), String> + Send + 'a,
-        stop: impl Future<Output = ()> + Send + 'a,
-    ) -> BoxFuture<'a, Result<(), Error>> {
-        self.run_on(Some(listener), None, prepare, stop)
-    }
-
-    /// As [`Local::run_with`], on a plain port, a port with TLS, or both.
-    ///
-    /// # Errors
-    /// As [`Local::run_with`]; also if a release before 1.35 gets a port with TLS.
+    /// As [`Local::run`], and the error of `prepare`; also if a release before 1.35 gets a port with TLS.
     pub fn run_on<'a>(
         self,
         plain: Option<Box<dyn Listener>>,

@@ -16,23 +16,18 @@ const PODS_PER_NODE: u8 = 250;
 /// The zone of a node of 1.35, by the remainder of its number.
 const ZONES: [&str; 3] = ["zone-c", "zone-a", "zone-b"];
 
-/// Returns the settings of the kubelet of `node-NUMBER`, whose pods have no containers.
-pub fn node(number: u8, server: SocketAddr) -> kubelet::Config {
-    node_of_release(number, server, Version::V1_35)
-}
-
 /// Returns the addresses of the pods of `node-NUMBER`.
 pub fn pod_addresses(number: u8) -> impl Iterator<Item = IpAddr> {
     (2..2 + PODS_PER_NODE).map(move |last| IpAddr::from([10, 244, number, last]))
 }
 
-/// As [`node`], with an engine for the containers whose images have programs.
+/// As [`node_of_release`] for 1.35, with an engine for the containers whose images have programs.
 pub(super) fn node_with_engine(
     number: u8,
     server: SocketAddr,
     engine: Arc<dyn kubelet::engine::Engine>,
 ) -> kubelet::Config {
-    let mut config = node(number, server);
+    let mut config = node_of_release(number, server, Version::V1_35);
     // The apiserver calls no webhook on a node whose runtime is `simulated`.
     config.status["nodeInfo"]["containerRuntimeVersion"] = kubelet::server::RUNTIME.into();
     config.status["daemonEndpoints"] =
@@ -40,7 +35,7 @@ pub(super) fn node_with_engine(
     kubelet::Config { runtime: Arc::new(Containers::with_engine(engine)), ..config }
 }
 
-/// As [`node`], for any release.
+/// Returns the settings of the kubelet of `node-NUMBER`, whose pods have no containers.
 pub(super) fn node_of_release(number: u8, server: SocketAddr, release: Version) -> kubelet::Config {
     let is_current = release >= Version::V1_35;
     let zone = if is_current { ZONES[usize::from(number) % ZONES.len()] } else { "" };

@@ -29,18 +29,10 @@ pub struct Config {
     pub identity: String,
 }
 
-/// Runs the scheduler of the releases before 1.35, which works with every apiserver.
-///
-/// # Errors
-/// [`Error::LeaseLost`] when it loses its lease.
-pub fn run(env: Env, config: Config) -> BoxFuture<'static, Result<(), Error>> {
-    run_release(env, config, Version::V1_7)
-}
-
 /// Runs the scheduler of a release.
 ///
 /// # Errors
-/// As [`run`].
+/// [`Error::LeaseLost`] when it loses its lease.
 pub fn run_release(
     env: Env,
     config: Config,
@@ -63,16 +55,11 @@ async fn run_scheduler(env: Env, config: Config, version: Version) -> Result<(),
         "kube-scheduler",
         &config.identity,
     );
-    Ok(elector.lead(run_alone_release(env.clone(), client("scheduler"), version)).await?)
-}
-
-/// As [`run`], but forever and without an election: there must be only one.
-pub async fn run_alone(env: Env, client: Client) {
-    schedule(env, client).await;
+    Ok(elector.lead(run_alone(env.clone(), client("scheduler"), version)).await?)
 }
 
 /// As [`run_release`], but forever and without an election: there must be only one.
-pub async fn run_alone_release(env: Env, client: Client, version: Version) {
+pub(super) async fn run_alone(env: Env, client: Client, version: Version) {
     if version >= Version::V1_35 {
         current::scheduler::run(env, client).await;
     } else {

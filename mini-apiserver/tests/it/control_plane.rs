@@ -12,7 +12,7 @@ use harness_env::{Env, Task, Tasks};
 use mini_apiserver::cluster::Description;
 use mini_apiserver::kubelet::{Runtime, Sandbox};
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, controllers, kubelet, scheduler};
+use mini_apiserver::{Version, controllers, housekeeping, kubelet, scheduler};
 use mini_etcd::client::Generation;
 use mini_etcd::{Profile, server};
 use serde_json::{Value, json};
@@ -90,12 +90,21 @@ impl Cluster {
         };
         tasks.spawn({
             let env = env("controller-manager");
-            async move { controllers::run(env, config).await.expect("it keeps the lease") }
+            async move {
+                let housekeeping = housekeeping::Config::new(config.server);
+                controllers::run_with_rate_limit(env, config, housekeeping, Default::default())
+                    .await
+                    .expect("it keeps the lease")
+            }
         });
         let config = scheduler::Config { server: address, leader_lock, identity };
         tasks.spawn({
             let env = env("scheduler");
-            async move { scheduler::run(env, config).await.expect("it keeps the lease") }
+            async move {
+                scheduler::run_release(env, config, Version::V1_7)
+                    .await
+                    .expect("it keeps the lease")
+            }
         });
         let me = Identity::User("me".to_string());
         let kubectl = Client::new(&here, "kubectl", address, me);
@@ -124,7 +133,8 @@ impl Cluster {
         };
         let env = self.env.clone();
         self._kubelet = Some(self.tasks.spawn_owned(async move {
-            kubelet::run(env, config).await.expect("it runs");
+            let limit = kubelet::RateLimit::default();
+            kubelet::run(env, config, Version::V1_35, Vec::new(), limit).await.expect("it runs");
         }));
     }
 

@@ -8,7 +8,7 @@ use harness_env::local::LocalNet;
 use harness_http::Pool;
 use http::Request;
 use http_body_util::Full;
-use mini_apiserver::control_plane::{self, Config};
+use mini_apiserver::cluster::Local;
 use mini_apiserver::rest_client::{Client, Identity};
 use serde_json::{Value, json};
 
@@ -20,7 +20,8 @@ async fn run<F: Future<Output = ()> + Send>(user: impl FnOnce(Client) -> F) {
     let env = LocalNet::default().env("client", IpAddr::from([127, 0, 0, 1]), None);
     let listener = env.listen_port(8080).await.expect("a free port");
     let client = Client::new(&env, "client", listener.local_addr(), Identity::User("admin".into()));
-    let config = Config { etcd: Vec::new(), data_dir: None, nodes: 2 };
+    let mut local = Local::new();
+    local.cluster = local.cluster.nodes(2);
     let user = user(client.clone());
     let user = async {
         while client.get("/api/v1/namespaces/default").await.is_err() {
@@ -28,7 +29,7 @@ async fn run<F: Future<Output = ()> + Send>(user: impl FnOnce(Client) -> F) {
         }
         user.await;
     };
-    control_plane::run(config, listener, user).await.expect("no component fails");
+    local.run(listener, user).await.expect("no component fails");
 }
 
 /// Waits until the objects at `path` meet a condition.
@@ -224,7 +225,6 @@ async fn request_of_a_foreign_web_page_is_refused() {
     let env = LocalNet::default().env("client", IpAddr::from([127, 0, 0, 1]), None);
     let listener = env.listen_port(8080).await.expect("a free port");
     let server = listener.local_addr();
-    let config = Config { etcd: Vec::new(), data_dir: None, nodes: 0 };
     let user = async {
         let pool = Pool::new(&env, 1, Duration::from_secs(60));
         for (host, origin, status) in [
@@ -239,5 +239,5 @@ async fn request_of_a_foreign_web_page_is_refused() {
             assert_eq!(response.status(), status, "{host} {origin}");
         }
     };
-    control_plane::run(config, listener, user).await.expect("no component fails");
+    Local::new().run(listener, user).await.expect("no component fails");
 }

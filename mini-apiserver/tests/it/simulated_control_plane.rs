@@ -11,7 +11,7 @@ use harness_env::host::BoxFuture;
 use harness_sim::{Config, MachineSpec, Process, Report, World};
 use mini_apiserver::kubelet::{Runtime, Sandbox};
 use mini_apiserver::rest_client::{Client, Identity};
-use mini_apiserver::{Version, controllers, kubelet, scheduler};
+use mini_apiserver::{Version, controllers, housekeeping, kubelet, scheduler};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -73,7 +73,10 @@ fn start_controllers_of(
             identity: machine.to_string(),
             version,
         };
-        controllers::run(env, config).await.map_err(|error| error.to_string())
+        let housekeeping = housekeeping::Config::new(config.server);
+        controllers::run_with_rate_limit(env, config, housekeeping, Default::default())
+            .await
+            .map_err(|error| error.to_string())
     })
 }
 
@@ -82,7 +85,7 @@ fn start_scheduler(world: &World) -> Process {
     world.start("master-a", "scheduler", move |env| async move {
         let leader_lock = controllers::LeaderLock::ConfigMaps;
         let config = scheduler::Config { server, leader_lock, identity: "master-a".into() };
-        scheduler::run(env, config).await.map_err(|error| error.to_string())
+        scheduler::run_release(env, config, Version::V1_7).await.map_err(|error| error.to_string())
     })
 }
 
@@ -99,7 +102,10 @@ fn start_kubelet(world: &World, index: usize, runtime: Containers) -> Process {
             pod_ips: (0..250).map(|n| IpAddr::from([10, 9, index as u8, n])).collect(),
             runtime: Arc::new(runtime),
         };
-        kubelet::run(env, config).await.map_err(|error| error.to_string())
+        let limit = kubelet::RateLimit::default();
+        kubelet::run(env, config, Version::V1_35, Vec::new(), limit)
+            .await
+            .map_err(|error| error.to_string())
     })
 }
 

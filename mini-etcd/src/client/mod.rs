@@ -39,7 +39,6 @@ pub use error::Error;
 pub use generation::{Generation, UnknownGeneration};
 pub use metrics::PoolState;
 pub use options::Options;
-#[doc(hidden)]
 pub use race::{Direction, Race};
 pub use tonic::Code;
 pub use transport::Pings;

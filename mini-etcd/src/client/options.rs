@@ -18,6 +18,5 @@ pub struct Options {
     /// The client's side of the TLS handshake.
     pub tls: Option<Arc<dyn Handshake>>,
     /// Dictates the order of calls and the idle lease stream after a lost connection.
-    #[doc(hidden)]
     pub race: Option<super::Race>,
 }

@@ -37,7 +37,6 @@ impl std::panic::RefUnwindSafe for Race {}
 
 impl Race {
     /// Returns the names of the clients that can be directed.
-    #[doc(hidden)]
     pub fn clients(&self) -> BTreeSet<String> {
         self.clients.lock().clone()
     }

@@ -88,7 +88,7 @@ impl Lessor {
     }
 
     /// Sets the interval of checkpoints; `None` disables them.
-    pub fn set_checkpoints(&mut self, every: Option<Duration>) {
+    pub(crate) fn set_checkpoints(&mut self, every: Option<Duration>) {
         self.checkpoints = every;
     }
 
@@ -218,7 +218,7 @@ impl Lessor {
     }
 
     /// Returns up to `limit` leases with a due checkpoint, with their remaining seconds.
-    pub fn due_checkpoints(&mut self, now: Instant, limit: usize) -> Vec<(i64, i64)> {
+    pub(crate) fn due_checkpoints(&mut self, now: Instant, limit: usize) -> Vec<(i64, i64)> {
         let mut due = Vec::new();
         while due.len() < limit
             && let Some((at, id)) = self.due.first().copied()

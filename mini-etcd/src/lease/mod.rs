@@ -6,14 +6,14 @@
 //! checkpoint: from 3.4 on the leader can log the remaining time every few minutes (etcd 3.4
 //! lease/lessor.go).
 
-pub mod lessor;
+pub(crate) mod lessor;
 
 use bytes::Bytes;
 
 pub use lessor::{Lessor, Renewed};
 
 /// The longest time to live in seconds (etcd 3.2 lease/lessor.go `maxLeaseTTL`).
-pub const TTL_MAX: i64 = 9_000_000_000;
+pub(crate) const TTL_MAX: i64 = 9_000_000_000;
 
 /// Why an operation on a lease failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

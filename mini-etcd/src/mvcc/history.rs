@@ -14,7 +14,7 @@ impl Store {
     }
 
     /// Returns the same as [`Store::events`], filtered by key and whether it was deleted.
-    pub fn events_where(
+    pub(crate) fn events_where(
         &self,
         from: i64,
         to: i64,
@@ -44,13 +44,13 @@ impl Store {
     }
 
     /// Returns the key of each change from the revision `from` on, the last first.
-    pub fn changed_keys(&self, from: i64) -> impl Iterator<Item = &Bytes> {
+    pub(crate) fn changed_keys(&self, from: i64) -> impl Iterator<Item = &Bytes> {
         let latest = self.records.iter().rev().take_while(move |(at, _)| at.main >= from);
         latest.map(|(_, record)| &record.kv.key)
     }
 
     /// Adds the previous pair to the event, if it is not compacted.
-    pub fn with_previous(&self, mut event: Event) -> Event {
+    pub(crate) fn with_previous(&self, mut event: Event) -> Event {
         let kv = event.kv.as_ref().expect("every event has a pair");
         let before = kv.mod_revision - 1;
         let made = event.r#type == EventType::Put as i32 && kv.create_revision == kv.mod_revision;

@@ -7,7 +7,6 @@ use std::ops::Bound;
 
 use anatomy_proto::mvccpb::KeyValue;
 
-pub use super::record::Extent;
 use super::record::Record;
 use super::{Revision, Store};
 
@@ -104,7 +103,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Inconsistent`] if the image is not that of a store.
-    pub fn from_image(image: StoreImage) -> Result<Self, Inconsistent> {
+    pub(crate) fn from_image(image: StoreImage) -> Result<Self, Inconsistent> {
         image.check()?;
         let mut store = Store { current: image.revision, ..Store::default() };
         if image.compacted != 0 {

@@ -6,16 +6,16 @@
 //! rest, so a member needs no further durable format. The store depends on the applied Raft entries
 //! only.
 
-pub mod backend;
-pub mod history;
-pub mod image;
-pub mod key_index;
-pub mod keys;
-pub mod range;
-pub mod record;
-pub mod store;
-pub mod view;
-pub mod write;
+pub(crate) mod backend;
+pub(crate) mod history;
+pub(crate) mod image;
+pub(crate) mod key_index;
+pub(crate) mod keys;
+pub(crate) mod range;
+pub(crate) mod record;
+pub(crate) mod store;
+pub(crate) mod view;
+pub(crate) mod write;
 
 #[cfg(test)]
 mod model;

@@ -84,7 +84,7 @@ impl Store {
     }
 
     /// Returns the number of records: one for each kept change of a key.
-    pub fn record_count(&self) -> u64 {
+    pub(crate) fn record_count(&self) -> u64 {
         self.records.len() as u64
     }
 
@@ -94,19 +94,19 @@ impl Store {
     }
 
     /// Opens a view of the current records.
-    pub fn open_view(&mut self) -> Extent {
+    pub(crate) fn open_view(&mut self) -> Extent {
         let view = self.extent();
         self.views.open(view);
         view
     }
 
     /// Closes a view.
-    pub fn close_view(&mut self, view: Extent) {
+    pub(crate) fn close_view(&mut self, view: Extent) {
         self.views.close(view);
     }
 
     /// Whether a view is open.
-    pub fn has_views(&self) -> bool {
+    pub(crate) fn has_views(&self) -> bool {
         self.views.has_open()
     }
 

@@ -18,6 +18,7 @@ impl Inflights {
         self.last_indices.len() >= self.limit
     }
 
+    #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.last_indices.len()
     }

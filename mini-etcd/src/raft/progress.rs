@@ -49,11 +49,6 @@ impl Progress {
         }
     }
 
-    /// Returns the number of unacknowledged appends.
-    pub fn inflight(&self) -> usize {
-        self.inflights.len()
-    }
-
     /// Whether the leader must not send anything at the moment.
     pub fn is_paused(&self) -> bool {
         match self.state {
@@ -175,7 +170,7 @@ mod tests {
         progress.sent(8);
         assert_eq!((progress.next, progress.is_paused()), (9, true));
         progress.heartbeat_answered();
-        assert_eq!(progress.inflight(), 1);
+        assert_eq!(progress.inflights.len(), 1);
     }
 
     #[test]

@@ -82,12 +82,10 @@ pub struct Config {
     /// Whether to skip all syncs of the disk, so that a power loss can destroy the data.
     pub unsafe_no_fsync: bool,
     /// The settings that only the program has.
-    #[doc(hidden)]
     pub program: ProgramSettings,
 }
 
 /// The settings that only the command line gives.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct ProgramSettings {
     /// Unix sockets besides `client_addrs` and `peer_addrs`.
@@ -183,7 +181,7 @@ impl Config {
 
     /// Returns the timeout for connecting to a member (etcd 3.2 etcdserver/config.go
     /// `peerDialTimeout`).
-    pub fn peer_dial_timeout(&self) -> Duration {
+    pub(crate) fn peer_dial_timeout(&self) -> Duration {
         Duration::from_secs(1) + self.election / 5
     }
 

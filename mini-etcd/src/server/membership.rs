@@ -50,7 +50,7 @@ pub struct MembershipImage {
 /// Creates a member. Its id depends on its addresses, the cluster's token and the time when it was
 /// added (`None` for initial members, so that all members compute the same id). etcd hashes with
 /// SHA-1.
-pub fn new_member(peer_urls: Vec<String>, token: &str, added: Option<i64>) -> Member {
+pub(crate) fn new_member(peer_urls: Vec<String>, token: &str, added: Option<i64>) -> Member {
     let mut urls = peer_urls.clone();
     urls.sort();
     let key = urls.iter().fold(derive(0, token), |key, url| derive(key, url));
@@ -156,21 +156,21 @@ impl Membership {
     /// Whether a voter may be added: the started members must be a quorum of the new cluster (etcd
     /// 3.2 membership/cluster.go `IsReadyToAddNewMember`). A cluster with one member may always
     /// grow, so that it can be restored.
-    pub fn ready_to_add(&self) -> bool {
+    pub(crate) fn ready_to_add(&self) -> bool {
         let (voters, started) = self.voters_without(0);
         (started == 1 && voters == 1) || started > voters.div_ceil(2)
     }
 
     /// Whether a member may be removed: the other started members must be a quorum of the new
     /// cluster.
-    pub fn ready_to_remove(&self, id: u64) -> bool {
+    pub(crate) fn ready_to_remove(&self, id: u64) -> bool {
         let (voters, started) = self.voters_without(id);
         voters > 0 && started > voters / 2
     }
 
     /// Whether a learner may be promoted: the started members, including the learner, must be a
     /// quorum of the new cluster.
-    pub fn ready_to_promote(&self) -> bool {
+    pub(crate) fn ready_to_promote(&self) -> bool {
         let (voters, started) = self.voters_without(0);
         started + 1 > voters.div_ceil(2)
     }
@@ -195,7 +195,7 @@ impl Membership {
     }
 
     /// Restores the members from a snapshot.
-    pub fn from_image(image: MembershipImage) -> Self {
+    pub(crate) fn from_image(image: MembershipImage) -> Self {
         Membership {
             id: image.id,
             members: image.members.into_iter().map(|member| (member.id, member)).collect(),

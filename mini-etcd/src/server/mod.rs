@@ -10,8 +10,8 @@
 //! they stop when the future returned by [`run`] is dropped.
 
 pub mod apply;
-pub mod apply_kv;
-pub mod apply_txn;
+pub(crate) mod apply_kv;
+pub(crate) mod apply_txn;
 mod backup;
 mod bootstrap;
 mod compactor;
@@ -21,7 +21,7 @@ mod database;
 mod database_size;
 pub(crate) mod endpoint;
 pub mod entry;
-pub mod error;
+pub(crate) mod error;
 mod expiry;
 mod grpc;
 mod input;
@@ -34,7 +34,7 @@ mod quota;
 mod reads;
 mod reconfigure;
 mod restored;
-pub mod rpc_error;
+pub(crate) mod rpc_error;
 mod shared;
 mod signal;
 mod slots;
@@ -59,13 +59,7 @@ use tokio::sync::mpsc;
 pub use config::{Config, InitialState};
 pub use error::Error;
 pub use grpc::embedded::{Embedded, EmbeddedWatch};
-pub use refusal::Refusal;
 pub use rpc_error::RpcError;
-
-/// The former name of [`rpc_error`].
-pub mod refusal {
-    pub use super::rpc_error::RpcError as Refusal;
-}
 
 use crate::storage::{Directory, unsynced};
 use endpoint::Endpoint;

@@ -66,11 +66,6 @@ pub struct PendingRecords {
     until: i64,
 }
 
-/// The former name of [`PendingRecords`].
-pub type Rest = PendingRecords;
-/// The former name of [`DecodeError`].
-pub type Unreadable = DecodeError;
-
 /// Why bytes cannot be decoded as a state.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
@@ -117,7 +112,7 @@ impl State {
     }
 
     /// Whether the members are inconsistent: requests that change data are rejected.
-    pub fn is_corrupt(&self) -> bool {
+    pub(crate) fn is_corrupt(&self) -> bool {
         self.has_alarm(AlarmType::Corrupt)
     }
 
@@ -126,12 +121,12 @@ impl State {
     }
 
     /// Opens a view of the current records.
-    pub fn open_view(&mut self) -> View {
+    pub(crate) fn open_view(&mut self) -> View {
         View { store: self.restored, extent: self.store.open_view() }
     }
 
     /// Closes a view.
-    pub fn close_view(&mut self, view: View) {
+    pub(crate) fn close_view(&mut self, view: View) {
         let Some(store) = self.replaced.get_mut(&view.store) else {
             return self.store.close_view(view.extent);
         };

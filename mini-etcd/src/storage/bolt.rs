@@ -66,6 +66,7 @@ pub struct Frame {
     pub tail: Vec<u8>,
 }
 
+#[cfg(test)]
 impl Frame {
     /// Returns the whole file, if it has no leaves between these pages.
     pub(crate) fn join(mut self) -> Vec<u8> {
@@ -75,6 +76,7 @@ impl Frame {
 }
 
 /// Returns a whole file with these buckets.
+#[cfg(test)]
 pub fn file(buckets: Vec<(&[u8], Vec<Row>)>) -> Vec<u8> {
     let buckets = buckets.into_iter().map(|(name, rows)| (name, Contents::Rows(rows)));
     frame(FIRST, buckets.collect()).join()

@@ -5,18 +5,18 @@
 //! depend on it are sent after that. On start, the member loads the newest snapshot whose marker is
 //! in the log, from one or more files, and replays the entries after it.
 
-pub mod bolt;
+pub(crate) mod bolt;
 pub mod bolt_reader;
 mod directory;
 pub mod etcd_wal;
-pub mod format;
+pub(crate) mod format;
 mod format1;
 pub mod open;
 pub mod record;
-pub mod segment;
+pub(crate) mod segment;
 pub mod snap;
 pub(crate) mod unsynced;
-pub mod wal;
+pub(crate) mod wal;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -28,7 +28,7 @@ use harness_env::Disk;
 use harness_env::disk::Open;
 
 pub(crate) use directory::Directory;
-pub use open::{Opened, PendingSnapshot, Storage, Written};
+pub use open::{Opened, PendingSnapshot, Storage};
 pub use wal::Wal;
 
 /// The name of an incomplete file. A file with another name is complete.

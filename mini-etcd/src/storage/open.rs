@@ -36,9 +36,6 @@ pub struct PendingSnapshot {
     adds: bool,
 }
 
-/// The former name of [`PendingSnapshot`].
-pub type Written = PendingSnapshot;
-
 /// The state of a member at its start.
 #[derive(Debug, Default)]
 pub struct Opened {

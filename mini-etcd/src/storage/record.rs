@@ -17,7 +17,7 @@ use super::format;
 
 const HEADER: usize = 16;
 /// The size of [`Record::Continued`].
-pub const CONTINUED_BYTES: usize = HEADER + 2;
+pub(crate) const CONTINUED_BYTES: usize = HEADER + 2;
 /// The unit in which a disk loses writes; a lost sector reads as zeros.
 const SECTOR: usize = 512;
 /// The last byte of each body.
@@ -196,7 +196,7 @@ pub(super) fn version(bytes: &[u8], chain: u32) -> Option<u32> {
 }
 
 /// Returns the offset of a record that was written after the bytes at `offset` were durable.
-pub fn written_after_sync_of(bytes: &[u8], offset: usize) -> Option<usize> {
+pub(crate) fn written_after_sync_of(bytes: &[u8], offset: usize) -> Option<usize> {
     // A file can end with a megabyte of reserved space.
     let end = bytes.iter().rposition(|byte| *byte != 0)?;
     (offset + 1..end.saturating_sub(HEADER)).find(|at| {

@@ -148,7 +148,7 @@ impl Wal {
     ///
     /// # Errors
     /// [`Error::Io`]; the log cannot be used after one.
-    pub async fn mark_snapshot(&mut self, marker: Marker) -> Result<(), Error> {
+    pub(crate) async fn mark_snapshot(&mut self, marker: Marker) -> Result<(), Error> {
         self.migrate().await?;
         self.append(&[Record::Snapshot(marker)], true).await
     }

@@ -75,15 +75,6 @@ impl Endpoint {
         self.accrual().describe(Instant::now())
     }
 
-    /// Sends a request and waits for the whole response, without a timeout.
-    ///
-    /// # Errors
-    /// There is no response. Status 5xx is a response and not an error, but counts as a failure of
-    /// the endpoint (linkerd's response classifier `io.l5d.http.nonRetryable5XX`).
-    pub async fn call(&self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
-        self.acquire().await?.call(parts, body).await
-    }
-
     /// Takes an idle connection or opens one, for one request.
     pub(crate) async fn acquire(&self) -> Result<Session<'_>, Failure> {
         let request = ActiveRequest::begin(self);
@@ -163,7 +154,11 @@ pub(crate) struct Session<'a> {
 }
 
 impl Session<'_> {
-    /// As [`Endpoint::call`].
+    /// Sends a request and waits for the whole response, without a timeout.
+    ///
+    /// # Errors
+    /// There is no response. Status 5xx is a response and not an error, but counts as a failure of
+    /// the endpoint (linkerd's response classifier `io.l5d.http.nonRetryable5XX`).
     pub async fn call(self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
         let Session { request, connection } = self;
         let result = request.endpoint.exchange(connection, parts, body).await;

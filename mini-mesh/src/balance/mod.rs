@@ -5,7 +5,6 @@ pub mod budget;
 pub mod endpoint;
 pub mod p2c;
 
-pub use accrual::Accrual;
 pub use budget::RetryBudget;
 pub use endpoint::{Endpoint, Failure};
 pub use p2c::{Node, P2c};

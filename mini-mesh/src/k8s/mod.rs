@@ -3,9 +3,9 @@
 //! Types and parser are the crate's own and contain only the fields that linkerd read.
 
 mod client;
-mod endpoints;
+pub mod endpoints;
 mod stream;
 
-pub use client::{Api, ApiError, Watch, WatchResponse};
-pub use endpoints::{Address, Endpoints, EndpointsList, Event, Meta, Port, Status, Subset};
+pub use client::{Api, ApiError, WatchResponse};
+pub use endpoints::{Endpoints, EndpointsList, Event, Subset};
 pub use stream::{EventParser, Malformed};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::k8s::{Address, Meta, Port, Status, Subset};
+use crate::k8s::endpoints::{Address, Meta, Port, Status, Subset};
 use crate::namer::exception::{Exception, non_fatal};
 
 /// Returns an object with these pods; `None` is null.

@@ -16,8 +16,6 @@ use std::sync::Arc;
 
 use harness_env::{Env, Lock, Tasks};
 
-pub use cache::NsCache;
-pub use exception::Exception;
 pub use namespace::Namespace;
 pub use service::Service;
 

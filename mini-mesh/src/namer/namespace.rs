@@ -162,7 +162,7 @@ impl Namespace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::k8s::{Endpoints, Meta};
+    use crate::k8s::endpoints::{Endpoints, Meta};
 
     fn list(name: &str) -> EndpointsList {
         let metadata = Some(Meta { name: Some(name.into()), resource_version: None });

@@ -106,9 +106,9 @@ mod tests {
     #[test]
     fn authority_of_the_target_has_priority_over_the_host_header() {
         let request = Request::get("http://Ledger/a").header("host", "other");
-        assert_eq!(path_of(&parts(request)).unwrap().as_str(), "/svc/ledger");
+        assert_eq!(path_of(&parts(request)).unwrap().to_string(), "/svc/ledger");
         let request = Request::get("/a").header("host", "ledger");
-        assert_eq!(path_of(&parts(request)).unwrap().as_str(), "/svc/ledger");
+        assert_eq!(path_of(&parts(request)).unwrap().to_string(), "/svc/ledger");
         assert_eq!(path_of(&parts(Request::get("/a"))), None);
     }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::dtab::Path;
 
 /// The maximum number of bindings.
-pub const CAPACITY: usize = 1000;
+const CAPACITY: usize = 1000;
 
 /// Bindings by path.
 #[derive(Debug)]

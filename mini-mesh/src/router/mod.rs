@@ -21,7 +21,7 @@ use http::request::Parts;
 use tokio::time::{Instant, timeout_at};
 
 pub use binding::Binding;
-pub use cache::{BindingCache, CAPACITY};
+pub use cache::BindingCache;
 
 use crate::balance::{Failure, RetryBudget};
 use crate::dtab::{Dtab, Path};
@@ -31,9 +31,6 @@ use crate::{Config, Version};
 
 /// Limit on resolving a service and connecting to it (linkerd's `bindingTimeoutMs` default).
 pub const BINDING_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which linkerd 1.1.0 evicts an unused binding.
-#[deprecated(note = "the emulated releases evict a binding only from a full cache")]
-pub const IDLE_TIME: Duration = Duration::from_secs(600);
 /// The further picks of a request whose connection attempts fail (finagle's `Retries.Effort`).
 const EFFORT: u32 = 25;
 

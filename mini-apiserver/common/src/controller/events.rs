@@ -26,8 +26,11 @@ const NAMES_MAX: usize = 8;
 
 /// The object that an Event is about.
 pub struct Subject<'a> {
+    /// Its group and version, for example `apps/v1`.
     pub api_version: &'a str,
+    /// Its kind, which the items of a list omit.
     pub kind: &'a str,
+    /// The object itself.
     pub object: &'a Value,
     /// The part of the object, for example `spec.containers{web}`; empty for all of it.
     pub field_path: &'a str,

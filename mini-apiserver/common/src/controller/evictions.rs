@@ -45,6 +45,7 @@ struct Zone {
 }
 
 impl Evictions {
+    /// Returns the empty queues of a release's node controller.
     pub fn new(version: Version) -> Self {
         Evictions { version, zones: BTreeMap::new(), is_cut_off: false }
     }

@@ -1,19 +1,12 @@
 //! The parts from which the controllers of all releases and the scheduler are built.
 
-#[doc(hidden)]
 pub mod claims;
-#[doc(hidden)]
 pub mod events;
-#[doc(hidden)]
 pub mod evictions;
-#[doc(hidden)]
 pub mod expectations;
-#[doc(hidden)]
 pub mod pod_limits;
-#[doc(hidden)]
 pub mod pod_status;
 pub mod queue;
-#[doc(hidden)]
 pub mod tokens;
 
 use crate::election::LeaseLost;

@@ -49,7 +49,6 @@ struct State {
 
 impl Queue {
     /// Returns a queue whose failed keys return after `first`, doubled up to `longest`.
-    #[doc(hidden)]
     pub fn with_backoff(first: Duration, longest: Duration) -> Self {
         Queue { state: Mutex::default(), changed: Notify::new(), backoff: (first, longest) }
     }
@@ -79,7 +78,7 @@ impl Queue {
     }
 
     /// Adds a failed key after its backoff.
-    pub fn add_failed(&self, key: &str) {
+    pub(crate) fn add_failed(&self, key: &str) {
         let delay = {
             let mut state = self.lock();
             let failures = state.failures.entry(key.to_string()).or_default();

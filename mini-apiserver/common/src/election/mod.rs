@@ -25,7 +25,7 @@ use crate::rest_client::{Client, Error, accessors};
 
 /// `LeaseDuration`, `RenewDeadline` and `RetryPeriod` (defaults of
 /// `pkg/client/leaderelection/leaderelection.go`, 1.7).
-pub const LEASE_DURATION: Duration = Duration::from_secs(15);
+pub(crate) const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 /// A candidate waits between the retry period and this many times more (`JitterFactor`).
@@ -257,11 +257,7 @@ impl Elector {
 }
 
 /// Formats a time as the API does: RFC 3339, whole seconds, UTC.
-#[doc(hidden)]
 pub fn format_time(wall: harness_env::WallTime) -> String {
     let time = jiff::Timestamp::from_second(wall.unix()).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
     time.to_string()
 }
-
-// The names of the first release.
-pub use self::{LEASE_DURATION as LEASE, LeaseLost as Lost};

@@ -23,7 +23,6 @@ pub trait Engine: Send + Sync {
     fn write_volume(&self, pod: &str, volume: &str, files: &Files);
 
     /// Returns the reason and the message with which a container waits, if its image does not allow it to be created.
-    #[doc(hidden)]
     fn obstacle(&self, _config: &ContainerConfig) -> Option<(&'static str, String)> {
         None
     }
@@ -96,7 +95,6 @@ pub trait Instance: Send + Sync {
     ) -> BoxFuture<'static, Result<Execution, String>>;
 
     /// The same with a terminal whose columns and rows can change.
-    #[doc(hidden)]
     fn exec_in_terminal(
         &self,
         command: Vec<String>,

@@ -16,11 +16,9 @@ pub struct Log {
     /// Each line with the time at which it was written.
     pub lines: VecDeque<(WallTime, String)>,
     /// What the texts of the lines do not show.
-    #[doc(hidden)]
     pub raw: Raw,
 }
 
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Raw {
     /// The bytes of the lines that are not UTF-8 or have no end, by their numbers.
@@ -32,7 +30,6 @@ pub struct Raw {
 
 impl Log {
     /// Adds output. A line appears when it ends.
-    #[doc(hidden)]
     pub fn append(&mut self, at: WallTime, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.raw.open.extend(piece);
@@ -43,7 +40,6 @@ impl Log {
     }
 
     /// Lets the last line appear as it is.
-    #[doc(hidden)]
     pub fn end_line(&mut self, at: WallTime) {
         let bytes = std::mem::take(&mut self.raw.open);
         if bytes.is_empty() {

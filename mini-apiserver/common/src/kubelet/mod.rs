@@ -11,10 +11,8 @@
 
 mod addresses;
 mod current;
-#[doc(hidden)]
 pub mod engine;
 mod log;
-#[doc(hidden)]
 pub mod model;
 mod node;
 mod pleg;
@@ -23,7 +21,6 @@ mod pod_spec;
 mod rules;
 mod runtime;
 mod secrets;
-#[doc(hidden)]
 pub mod server;
 mod status;
 mod volumes;
@@ -39,9 +36,7 @@ use harness_http::SharedConnection;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
-pub use rules::{InvalidRule, RULES_ANNOTATION, Rule};
-#[doc(hidden)]
-pub use rules::{matches_pattern, repository};
+pub use rules::{InvalidRule, RULES_ANNOTATION, Rule, matches_pattern, repository};
 pub use runtime::{Port, Runtime, Sandbox};
 
 use crate::controller::events::Recorder;
@@ -82,10 +77,11 @@ pub struct Config {
 ///
 /// Setting either also selects the real kubelet's accounting, which matters only near the limit: a status update
 /// counts as two requests, and heartbeats are exempt since 1.8.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RateLimit {
+    /// The requests per second; `None` for the release's default.
     pub qps: Option<f64>,
+    /// The requests that need no delay after a pause; `None` for the release's default.
     pub burst: Option<u32>,
 }
 
@@ -136,44 +132,24 @@ impl PodState {
     }
 }
 
-/// Runs a kubelet forever.
+/// Runs the kubelet of a release forever. Only 1.35 follows the rules for containers.
 ///
 /// # Errors
 /// None at present.
-pub fn run(env: Env, config: Config) -> BoxFuture<'static, Result<(), Error>> {
-    run_release(env, config, Version::V1_35)
-}
-
-/// Runs the kubelet of a release.
-///
-/// # Errors
-/// None at present.
-pub fn run_release(
-    env: Env,
-    config: Config,
-    version: Version,
-) -> BoxFuture<'static, Result<(), Error>> {
-    run_with(env, config, version, Vec::new())
-}
-
-/// As [`run_release`], with rules for the containers of all pods. Only 1.35 follows them.
-///
-/// # Errors
-/// None at present.
-pub fn run_with(
+pub fn run(
     env: Env,
     config: Config,
     version: Version,
     rules: Vec<Rule>,
+    limit: RateLimit,
 ) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(run_kubelet(env, config, version, rules, RateLimit::default()))
+    Box::pin(run_kubelet(env, config, version, rules, limit))
 }
 
-/// As [`run_release`], with another API rate limit.
+/// As [`run`], without rules.
 ///
 /// # Errors
 /// None at present.
-#[doc(hidden)]
 pub fn run_limited(
     env: Env,
     config: Config,

@@ -195,7 +195,6 @@ impl Rule {
 }
 
 /// Returns an image without its tag and digest.
-#[doc(hidden)]
 pub fn repository(image: &str) -> &str {
     let name = image.split_once('@').map_or(image, |(name, _)| name);
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)

@@ -30,13 +30,11 @@ pub trait Runtime: Send + Sync {
     }
 
     /// Returns the engine for single containers, if the node has one. Only 1.35 uses it.
-    #[doc(hidden)]
     fn engine(&self) -> Option<Arc<dyn Engine>> {
         None
     }
 
     /// Returns the model of the containers without a program, if the node has one. Only 1.35 uses it.
-    #[doc(hidden)]
     fn model(&self) -> Option<Arc<dyn Model>> {
         None
     }

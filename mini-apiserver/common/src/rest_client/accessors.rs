@@ -62,7 +62,7 @@ pub fn name(object: &Value) -> &str {
 /// The label with the zone of a node.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// The same before Kubernetes 1.17.
-pub const BETA_ZONE_LABEL: &str = "failure-domain.beta.kubernetes.io/zone";
+pub(crate) const BETA_ZONE_LABEL: &str = "failure-domain.beta.kubernetes.io/zone";
 
 /// Returns the zone of a node; empty if it has none.
 pub fn zone(node: &Value) -> &str {
@@ -115,7 +115,6 @@ pub fn controller_uid(object: &Value) -> &str {
 }
 
 /// Returns the numbers of the named ports of a pod; the first port with a name counts.
-#[doc(hidden)]
 pub fn named_ports(pod: &Value) -> BTreeMap<&str, i64> {
     let containers = items(pod, "/spec/containers").iter();
     let ports = containers.flat_map(|container| items(container, "/ports")).rev();
@@ -135,9 +134,6 @@ pub fn is_ready(object: &Value) -> bool {
         text(condition, "/type") == "Ready" && text(condition, "/status") == "True"
     })
 }
-
-// The names of the first release.
-pub use self::has_labels as selected;
 
 #[cfg(test)]
 mod tests {

@@ -114,7 +114,6 @@ impl Client {
     /// Returns this client with the transport that client-go has in a release. In 1.35 that is a
     /// separate HTTP/2 connection, which the client closes after 45 s of silence. Older releases keep
     /// their transport.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_release(mut self, env: &Env, release: Version) -> Client {
         if release >= Version::V1_35 {
@@ -191,7 +190,6 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::get`].
-    #[doc(hidden)]
     pub async fn patch(
         &self,
         path: &str,

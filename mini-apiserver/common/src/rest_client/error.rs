@@ -38,7 +38,6 @@ pub enum Error {
 
 impl Error {
     /// Converts a `Status` object, or any other body of a response with status `code`.
-    #[doc(hidden)]
     pub fn from_status(code: u16, body: &Value, retry_after: Option<Duration>) -> Self {
         let text = |field: &str| body.get(field).and_then(Value::as_str).map(str::to_string);
         Error::Status {
@@ -97,7 +96,7 @@ impl Error {
     }
 
     /// Whether the apiserver refused the connection.
-    pub fn is_connection_refused(&self) -> bool {
+    pub(crate) fn is_connection_refused(&self) -> bool {
         matches!(self, Error::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 }

@@ -44,7 +44,6 @@ impl Informer {
     }
 
     /// As [`Informer::start`], with less memory: objects lack `managedFields`, and informers share them.
-    #[doc(hidden)]
     pub fn start_lean(env: &Env, tasks: &Tasks, client: &Client, path: &str) -> Informer {
         Informer::start_with(env, tasks, client, path, super::shared::share)
     }

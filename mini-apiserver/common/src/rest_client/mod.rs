@@ -18,7 +18,7 @@ mod shared;
 mod store;
 pub mod throttle;
 mod transport;
-pub mod watch;
+pub(crate) mod watch;
 
 #[cfg(test)]
 mod fake;
@@ -26,9 +26,5 @@ mod fake;
 mod tests;
 
 pub use client::{Client, Identity};
-pub use error::Error;
-pub use error::ignore_not_found;
+pub use error::{Error, ignore_not_found};
 pub use watch::{EventType, WatchStream};
-
-// The names of the first release.
-pub use self::accessors as view;

@@ -61,7 +61,6 @@ impl Store {
     }
 
     /// Returns the number of objects.
-    #[doc(hidden)]
     pub fn count(&self) -> usize {
         self.objects.lock().by_key.len()
     }
@@ -101,7 +100,6 @@ impl Store {
     }
 
     /// Returns the Services that select a pod, in no defined order. One without a selector selects none.
-    #[doc(hidden)]
     pub fn selecting(&self, pod: &Value) -> impl Iterator<Item = Arc<Value>> {
         let find =
             |(label, value)| self.find(accessors::namespace(pod), Property::Selector(label, value));

@@ -65,6 +65,7 @@ pub fn tolerates(pod: &Value, node: &Value) -> bool {
 pub struct Tolerations<'a>(BTreeMap<(&'a str, &'a str, Option<&'a str>), i64>);
 
 impl<'a> Tolerations<'a> {
+    /// Indexes the tolerations of a pod.
     pub fn of(pod: &'a Value) -> Self {
         let mut index = BTreeMap::new();
         for toleration in accessors::items(pod, "/spec/tolerations") {

@@ -17,6 +17,7 @@ pub fn binding(pod: &Value, node: &str) -> (String, Value) {
     (format!("/api/v1/namespaces/{namespace}/pods/{name}/binding"), binding)
 }
 
+/// Logs why a pod cannot be scheduled, unless `throttle` has had too many such events.
 pub fn log_failure(throttle: &Throttle, pod: &str, why: &str) {
     if let Some(times) = throttle.admit("schedule") {
         tracing::info!(

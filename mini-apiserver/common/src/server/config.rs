@@ -68,7 +68,6 @@ impl Config {
     }
 
     /// Returns a new client of etcd. `name` is its purpose.
-    #[doc(hidden)]
     pub fn connect_to_etcd(&self, env: &Env, name: &str) -> Client {
         let config = client::Config { endpoints: self.etcd.clone(), generation: self.etcd_client };
         let options = self.etcd_settings.options(self.version, self.etcd_client);

@@ -34,16 +34,6 @@ impl InFlightLimit {
     pub fn count(&self) -> usize {
         self.in_use.load(Ordering::Relaxed)
     }
-
-    /// As [`InFlightLimit::acquire`].
-    pub fn take(&self) -> Option<InFlightPermit> {
-        self.acquire()
-    }
-
-    /// As [`InFlightLimit::count`].
-    pub fn taken(&self) -> usize {
-        self.count()
-    }
 }
 
 /// The right to process one request. Dropping it releases the right.
@@ -55,6 +45,3 @@ impl Drop for InFlightPermit {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
-
-// The names of the first release.
-pub use self::{InFlightLimit as Places, InFlightPermit as Place};

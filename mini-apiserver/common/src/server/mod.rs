@@ -4,5 +4,4 @@ pub mod config;
 pub mod in_flight;
 pub mod request;
 pub mod respond;
-#[doc(hidden)]
 pub mod websocket;

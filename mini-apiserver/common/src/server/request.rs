@@ -33,11 +33,6 @@ impl Verb {
     pub fn is_mutating(self) -> bool {
         !matches!(self, Verb::Get | Verb::List | Verb::Watch)
     }
-
-    /// As [`Verb::is_mutating`].
-    pub fn mutates(self) -> bool {
-        self.is_mutating()
-    }
 }
 
 /// Decodes percent-encoding, and `+` as a space if `plus` is set. Invalid codes stay unchanged.

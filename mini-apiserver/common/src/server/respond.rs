@@ -37,7 +37,6 @@ pub fn with_warnings<B>(mut response: Response<B>, warnings: &[String]) -> Respo
 }
 
 /// Returns the warnings of a list or a watch that lacks the objects with these keys.
-#[doc(hidden)]
 pub fn unreadable_warnings(keys: &[String]) -> Vec<String> {
     let warn = |key: &String| {
         let key = key.escape_default();

@@ -57,11 +57,9 @@ pub trait EtcdWatch: Send + 'static {
 }
 
 /// The time in which etcd has to answer a health check (`--etcd-healthcheck-timeout`).
-#[doc(hidden)]
 pub const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether etcd accepts writes now. The check changes nothing.
-#[doc(hidden)]
 pub async fn is_writable(etcd: &dyn Etcd) -> bool {
     matches!(tokio::time::timeout(HEALTH_TIMEOUT, etcd.txn(transaction::probe())).await, Ok(Ok(_)))
 }

@@ -23,13 +23,10 @@ pub struct EtcdSettings {
     /// The client's side of the TLS handshake (`--etcd-cafile`); `None` without TLS.
     pub tls: Option<Arc<dyn Handshake>>,
     /// The member, if it runs in this process. Only 1.35 calls it directly.
-    #[doc(hidden)]
     pub embedded: Option<Embedded>,
     /// Dictates the race for the stream quota.
-    #[doc(hidden)]
     pub race: Option<Race>,
     /// Receives the writes that the clients see.
-    #[doc(hidden)]
     pub observer: Option<WriteObserver>,
 }
 
@@ -56,7 +53,6 @@ impl Default for EtcdSettings {
 impl EtcdSettings {
     /// Returns the options of a client. A generation brings the settings of the release that was
     /// linked with it.
-    #[doc(hidden)]
     pub fn options(&self, version: Version, generation: Generation) -> Options {
         let has_keepalive = version >= Version::V1_35 || generation >= Generation::Grpc175;
         let mut options = Options::default();

@@ -1,16 +1,12 @@
 //! The access of both apiservers to etcd.
 
-#[doc(hidden)]
 pub mod compactor;
 pub mod etcd;
 pub mod etcd_client;
-#[doc(hidden)]
 pub mod etcd_embedded;
-#[doc(hidden)]
 pub mod etcd_observed;
-pub mod etcd_settings;
+pub(crate) mod etcd_settings;
 pub mod names;
-#[doc(hidden)]
 pub mod transaction;
 
 use bytes::Bytes;

@@ -38,9 +38,7 @@ use request::notices::Notices;
 use request::{dispatch, respond};
 use server::Server;
 pub use settings::{Authorization, ServiceRange, Settings};
-#[doc(hidden)]
 pub use upkeep::derived::is_derived;
-#[doc(hidden)]
 pub use upkeep::identity::Identity;
 use upkeep::{definitions, identity, initial, start_hook, token_secrets};
 

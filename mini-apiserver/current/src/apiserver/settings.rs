@@ -56,24 +56,18 @@ pub struct Settings {
     pub list_cost: ListCost,
     /// Whether a controller keeps the status of quotas. Then they are enforced by the present objects, and
     /// otherwise by their status.
-    #[doc(hidden)]
     pub counts_quotas: bool,
     /// Whether a write gets a warning for each field that has no behaviour here.
-    #[doc(hidden)]
     pub warns_about_fields: bool,
     /// The warnings about ignored flags.
-    #[doc(hidden)]
     pub notices: Vec<String>,
     /// How long watches have the event of a write on the secure port before its answer leaves; `None` does not wait.
-    #[doc(hidden)]
     pub watch_lead: Option<Duration>,
     /// The content of the server's objects in `kube-system`; `None` leaves them out.
-    #[doc(hidden)]
     pub identity: Option<Identity>,
     /// The plugins that were turned on or off.
     plugins: BTreeMap<String, bool>,
     /// The `ca.crt` of the Secrets that get tokens; `None` leaves such Secrets alone.
-    #[doc(hidden)]
     pub token_secrets: Option<String>,
 }
 

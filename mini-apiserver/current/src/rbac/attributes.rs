@@ -26,7 +26,13 @@ pub struct Attributes {
 
 impl Attributes {
     /// Returns an action on an object, or with an empty `name` on a collection.
-    pub fn of_object(verb: &str, group: &str, resource: &str, namespace: &str, name: &str) -> Self {
+    pub(crate) fn of_object(
+        verb: &str,
+        group: &str,
+        resource: &str,
+        namespace: &str,
+        name: &str,
+    ) -> Self {
         Attributes {
             verb: verb.to_string(),
             group: group.to_string(),
@@ -38,7 +44,7 @@ impl Attributes {
     }
 
     /// Returns an action on a path.
-    pub fn of_path(verb: &str, path: &str) -> Self {
+    pub(crate) fn of_path(verb: &str, path: &str) -> Self {
         Attributes { verb: verb.to_string(), path: path.to_string(), ..Attributes::default() }
     }
 
@@ -92,7 +98,7 @@ impl Attributes {
     }
 
     /// Returns the resource as rules name it, for example `pods/log`.
-    pub fn resource_path(&self) -> String {
+    pub(crate) fn resource_path(&self) -> String {
         match self.subresource.as_str() {
             "" => self.resource.clone(),
             subresource => format!("{}/{subresource}", self.resource),

@@ -30,7 +30,6 @@ use super::selection::{Controller, Controllers};
 use context::Context;
 
 /// The number of clients of kube-controller-manager whose rate limits the one of [`run`] combines.
-#[doc(hidden)]
 pub const CONTROLLERS: u32 = 8;
 
 type Start = fn(&Arc<Context>);

@@ -121,14 +121,4 @@ impl Server {
             );
         }
     }
-
-    /// As [`Server::timeout_runner`].
-    pub fn patience(&self) -> &TimeoutRunner {
-        self.timeout_runner()
-    }
-
-    /// As [`Server::log_timeout`].
-    pub fn timed_out(&self, resource: &'static str, verb: Verb, limit: Duration) {
-        self.log_timeout(resource, verb, limit)
-    }
 }

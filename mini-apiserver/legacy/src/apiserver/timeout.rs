@@ -49,16 +49,4 @@ impl TimeoutRunner {
         });
         None
     }
-
-    /// As [`TimeoutRunner::run`].
-    pub async fn within<T: Send + 'static>(
-        &self,
-        limit: Duration,
-        work: Pin<Box<dyn Future<Output = T> + Send>>,
-    ) -> Option<T> {
-        self.run(limit, work).await
-    }
 }
-
-// The names of the first release.
-pub use self::TimeoutRunner as Patience;

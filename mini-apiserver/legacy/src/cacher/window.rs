@@ -119,15 +119,7 @@ impl Window {
         let newer = self.changes.iter().filter(|change| change.revision > revision);
         Ok(newer.cloned().collect())
     }
-
-    /// As [`Window::initial_events`].
-    pub fn everything(&self) -> Vec<Arc<Change>> {
-        self.initial_events()
-    }
 }
-
-// The names of the first release.
-pub use self::EventType as What;
 
 #[cfg(test)]
 mod tests {

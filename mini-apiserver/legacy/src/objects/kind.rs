@@ -150,7 +150,7 @@ impl Kind {
 
     /// Returns the number of past events that the watch cache keeps: 100, or 1000 for frequently
     /// changing kinds (kubernetes 1.7.8, pkg/registry/cachesize/cachesize.go, for a small cluster).
-    pub fn watch_window(self) -> usize {
+    pub(crate) fn watch_window(self) -> usize {
         match self {
             Kind::Endpoints | Kind::Node | Kind::Pod | Kind::Service => 1000,
             _ => 100,
@@ -160,15 +160,5 @@ impl Kind {
     /// Whether the kind has the subresource `/status`.
     pub fn has_status(self) -> bool {
         !matches!(self, Kind::ConfigMap | Kind::Endpoints | Kind::Secret)
-    }
-
-    /// As [`Kind::is_namespaced`].
-    pub fn namespaced(self) -> bool {
-        self.is_namespaced()
-    }
-
-    /// As [`Kind::is_served`].
-    pub fn served(self, group_version: &str, version: Version) -> bool {
-        self.is_served(group_version, version)
     }
 }

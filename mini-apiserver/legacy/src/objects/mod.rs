@@ -8,21 +8,21 @@
 mod define;
 
 pub mod codec;
-pub mod config;
-pub mod container;
-pub mod convert;
-pub mod endpoints;
-pub mod json;
-pub mod kind;
-pub mod meta;
-pub mod node;
-pub mod pod;
-pub mod pod_status;
-pub mod service;
-pub mod values;
-pub mod volume;
-pub mod wire;
-pub mod workload;
+pub(crate) mod config;
+pub(crate) mod container;
+pub(crate) mod convert;
+pub(crate) mod endpoints;
+pub(crate) mod json;
+pub(crate) mod kind;
+pub(crate) mod meta;
+pub(crate) mod node;
+pub(crate) mod pod;
+pub(crate) mod pod_status;
+pub(crate) mod service;
+pub(crate) mod values;
+pub(crate) mod volume;
+pub(crate) mod wire;
+pub(crate) mod workload;
 
 #[cfg(test)]
 mod tests;
@@ -63,7 +63,7 @@ macro_rules! any_object {
             }
 
             /// Returns the metadata.
-            pub fn meta_mut(&mut self) -> &mut ObjectMeta {
+            pub(crate) fn meta_mut(&mut self) -> &mut ObjectMeta {
                 match self { $(Object::$kind(object) => &mut object.metadata),* }
             }
 
@@ -140,7 +140,7 @@ impl Object {
 
     /// Sets the revision.
     #[must_use]
-    pub fn at_revision(mut self, revision: i64) -> Self {
+    pub(crate) fn at_revision(mut self, revision: i64) -> Self {
         self.meta_mut().resource_version = revision.to_string();
         self
     }

@@ -8,8 +8,3 @@ pub mod resource;
 pub mod selector;
 pub mod store;
 pub mod strategy;
-
-pub use mini_apiserver_common::storage::{etcd, etcd_client, names};
-
-// The names of the first release.
-pub use self::strategy as rules;

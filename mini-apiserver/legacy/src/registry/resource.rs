@@ -67,11 +67,6 @@ impl Resource {
         &self.store
     }
 
-    /// Returns the watch cache.
-    pub fn cacher(&self) -> &Cacher {
-        &self.cacher
-    }
-
     /// Returns `None` if a read must bypass the watch cache. Since 1.8 a read of any version (`0`)
     /// does so while the cache is not ready (inferred for 1.8 from the source of 1.9).
     fn cached(&self, revision: Option<i64>) -> Option<i64> {
@@ -354,6 +349,3 @@ fn grace(object: &Object, options: &DeleteOptions) -> i64 {
     let own = pod.spec.termination_grace_period_seconds.unwrap_or(30);
     options.grace.unwrap_or(own).clamp(0, u32::MAX.into())
 }
-
-// The names of the first release.
-pub use self::{DeleteOptions as Deletion, DeleteResult as Deleted};

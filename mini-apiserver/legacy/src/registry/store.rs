@@ -308,9 +308,6 @@ fn read_in(response: pb::TxnResponse) -> Option<KeyValue> {
     }
 }
 
-// The names of the first release.
-pub use self::ObjectList as Listed;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -16,6 +16,14 @@ macro_rules! fixture {
     };
 }
 
+/// Returns the whole database file of a member that has applied its first log entry.
+fn database(state: &State) -> Vec<u8> {
+    let rows = state.store.rows(state.store.extent(), crate::mvcc::Revision { main: 0, sub: 0 });
+    let mut buckets = state.buckets(1);
+    buckets.insert(KEY_BUCKET, bolt::Contents::Rows(rows.map(|(_, row)| row).collect()));
+    bolt::frame(bolt::FIRST, buckets).join()
+}
+
 fn config() -> Config {
     let addr = ([127, 0, 0, 1], 2379).into();
     Config::new("default", addr, addr, Profile::V3_4)
@@ -34,7 +42,7 @@ fn backups_of_former_releases_and_of_this_one_restore_whole() {
         (fixture!("f07761f2/backup.db"), Some(1), fixture!("f07761f2/hash.json")),
     ] {
         let answer: serde_json::Value = serde_json::from_slice(answer).unwrap();
-        let again = restore(backup, Membership::default(), &config()).unwrap().database(1);
+        let again = database(&restore(backup, Membership::default(), &config()).unwrap());
         assert_eq!((format_of(backup), format_of(&again)), (format, Some(format::BACKUP)));
         for file in [backup, &again[..]] {
             let mut state = restore(file, Membership::default(), &config()).unwrap();
