@@ -1,4 +1,4 @@
-//! The interface between a program and the machine that it runs on.
+//! Internal to anatomy, without a stable API: the interface between a program and its machine.
 //!
 //! A program of this project (an etcd member, an apiserver, a proxy, an operator) is a future that
 //! gets an [`Env`]: sockets, a disk, the wall clock, random numbers, CPU time, tasks. An engine
@@ -21,6 +21,7 @@ mod parallel;
 pub mod real;
 pub mod rng;
 pub mod tasks;
+pub mod text;
 pub mod wall_time;
 
 pub use disk::{Disk, File};

@@ -27,7 +27,6 @@ pub const FUZZ_RESULT: Format = Format::new("result of `fuzz`", 1);
 /// `odds.json`.
 pub const ODDS: Format = Format::new("result of `fuzz --odds`", 1);
 /// `result.json` of `interactions`.
-#[doc(hidden)]
 pub const INTERACTIONS: Format = Format::new("result of `interactions`", 1);
 /// The question to a worker. Its answer has [`Format::OUTCOME`].
 pub const QUESTION: Format = Format::new("question", 1);
@@ -66,7 +65,10 @@ pub fn check_replaceable(format: Format, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the byte order mark that some editors add.
+/// Removes the byte order mark that some editors add to our JSON files.
+///
+/// `harness_env::text::decode` would refuse a whole file of rows if a kill has cut its last character, and a sweep
+/// resumes at an offset in bytes.
 pub fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }

@@ -1,6 +1,9 @@
 //! Escapes text for a shell and for a terminal. `harness-report` has the functions for markup.
 
 /// Returns `text` as one word of a POSIX shell, in quotes if it needs them.
+///
+/// `shlex` would quote the `name=level` in every printed command. It also uses double quotes, and the code that wraps
+/// a command for the terminal knows only single ones.
 pub fn shell(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+=@%,:".contains(c);
     // zsh expands a word that begins with `=`.

@@ -4,6 +4,8 @@ use jiff::civil::{DateTime, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 
+use crate::go;
+
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
@@ -38,10 +40,11 @@ impl Schedule {
             "@hourly" => "0 * * * *",
             text if text.starts_with("@every ") => {
                 let duration = &text["@every ".len()..];
-                let seconds = seconds(duration).ok_or_else(|| {
+                let interval = go::parse_duration(duration).ok_or_else(|| {
                     format!("failed to parse duration {text}: time: invalid duration {duration:?}")
                 })?;
-                return Ok(Schedule { interval: Some(seconds.max(1)), ..Schedule::default() });
+                let interval = Some(interval.as_secs().max(1));
+                return Ok(Schedule { interval, ..Schedule::default() });
             }
             text if text.starts_with('@') => {
                 return Err(format!("unrecognized descriptor: {text}"));
@@ -121,31 +124,6 @@ impl Schedule {
 
 fn has(bits: u64, value: i8) -> bool {
     bits & (1 << value) != 0
-}
-
-/// Returns the whole seconds of a duration in Go's notation, such as `1h30m`.
-fn seconds(text: &str) -> Option<i64> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut sum) = (text.strip_prefix(['+', '-']).unwrap_or(text), 0.0);
-    if rest.is_empty() || rest == "0" {
-        return rest.parse().ok();
-    }
-    while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
-        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
-        let unit = match unit {
-            "h" => 3600.0,
-            "m" => 60.0,
-            "s" => 1.0,
-            "ms" => 1e-3,
-            "us" | "µs" | "μs" => 1e-6,
-            "ns" => 1e-9,
-            _ => return None,
-        };
-        (rest, sum) = (after, sum + number.parse::<f64>().ok()? * unit);
-    }
-    let sign = if text.starts_with('-') { -1 } else { 1 };
-    (sum < i64::MAX as f64 / 1e9).then_some(sign * sum as i64)
 }
 
 /// Parses a field to the bits of its values.

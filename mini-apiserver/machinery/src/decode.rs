@@ -170,7 +170,7 @@ pub fn conform(
 }
 
 /// Returns the default of a field of an object, with the defaults of its own fields.
-pub fn default_of(resource: &Resource, field: &str) -> Option<Value> {
+pub(crate) fn default_of(resource: &Resource, field: &str) -> Option<Value> {
     let Type::Struct(index) = resource.ty else { return None };
     let field = resource.schema.get(index).field(field)?;
     let mut decoder = Decoder { schema: &resource.schema, faults: &mut Vec::new() };

@@ -218,7 +218,6 @@ pub fn next_step(
 
 /// # Errors
 /// 409 if the object's UID or version differs from the precondition.
-#[doc(hidden)]
 pub fn check_preconditions(
     resource: &Resource,
     object: &Value,

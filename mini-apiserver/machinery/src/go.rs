@@ -1,5 +1,6 @@
-//! Values in the notations of Go's `fmt`, which some error messages of Kubernetes contain.
+//! Go's notations: values as `fmt` prints them in error messages of Kubernetes, and durations.
 
+use jiff::SignedDuration;
 use serde_json::Value;
 
 use crate::schema::{Schema, Type};
@@ -68,7 +69,7 @@ pub fn json(schema: &Schema, ty: Option<&Type>, value: &Value, sorted: Option<&V
 }
 
 /// Returns the type of a decoded value (`%T`).
-pub fn type_name(value: &Value) -> &'static str {
+pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
         Value::Bool(_) => "bool",
@@ -77,6 +78,94 @@ pub fn type_name(value: &Value) -> &'static str {
         Value::String(_) => "string",
         Value::Array(_) => "[]interface {}",
         Value::Object(_) => "map[string]interface {}",
+    }
+}
+
+/// Parses a duration such as `1h30m`, like `time.ParseDuration`.
+///
+/// The parser of `jiff` would answer requests differently from Kubernetes: it rejects `0`, `.5s` and `30s1m`, and
+/// accepts `1 hour`, `1,5s` and `PT1H`.
+pub fn parse_duration(text: &str) -> Option<SignedDuration> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
+    if rest == "0" {
+        return Some(SignedDuration::ZERO);
+    }
+    let mut nanos: i128 = 0;
+    loop {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
+        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        let unit: i128 = match unit {
+            "h" => 3_600_000_000_000,
+            "m" => 60_000_000_000,
+            "s" => 1_000_000_000,
+            "ms" => 1_000_000,
+            "us" | "µs" | "μs" => 1000,
+            "ns" => 1,
+            _ => return None,
+        };
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        if number == "." || number.is_empty() || fraction.contains('.') {
+            return None;
+        }
+        // As in Go, only the fraction is a floating-point number.
+        let fraction = &fraction[..fraction.len().min(19)];
+        let [whole, digits] = [whole, fraction].map(|digits| format!("0{digits}").parse::<u64>());
+        let scale = 10_u64.pow(fraction.len() as u32) as f64;
+        let part = (digits.ok()? as f64 * (unit as f64 / scale)) as i128;
+        nanos = nanos.checked_add(i128::from(whole.ok()?) * unit + part)?;
+        rest = after;
+        if rest.is_empty() {
+            let signed = if text.starts_with('-') { -nanos } else { nanos };
+            return i64::try_from(signed).ok().map(SignedDuration::from_nanos);
+        }
+    }
+}
+
+/// The expected values are those of Go 1.26.
+#[test]
+fn durations_equal_those_of_go() {
+    for (text, nanos) in [
+        ("0", 0),
+        ("-0", 0),
+        ("+5s", 5_000_000_000),
+        ("-1.5h", -5_400_000_000_000),
+        ("1h30m", 5_400_000_000_000),
+        ("30s1m", 90_000_000_000),
+        ("1s1s", 2_000_000_000),
+        (".5s", 500_000_000),
+        ("5.s", 5_000_000_000),
+        ("1.5h30m", 7_200_000_000_000),
+        ("1µs1μs1us", 3_000),
+        ("0.1ms", 100_000),
+        ("1.9ns", 1),
+        ("0.3333333333333333333333h", 1_200_000_000_000),
+        ("9223372036854775807ns", 9_223_372_036_854_775_807),
+        ("-9223372036854775808ns", -9_223_372_036_854_775_808),
+    ] {
+        assert_eq!(parse_duration(text), Some(SignedDuration::from_nanos(nanos)), "{text}");
+    }
+    for wrong in [
+        "",
+        "-",
+        "5",
+        "00",
+        "s",
+        ".s",
+        "1h30",
+        "1.2.3s",
+        "1.0000000000000000000.1s",
+        "1 hour",
+        "1H",
+        "1d",
+        "1,5s",
+        "PT1H",
+        "1h-5m",
+        "--1s",
+        "9223372036854775808ns",
+        "2562048h",
+    ] {
+        assert_eq!(parse_duration(wrong), None, "{wrong}");
     }
 }
 

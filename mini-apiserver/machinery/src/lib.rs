@@ -1,34 +1,30 @@
-//! The parts of a Kubernetes API server that need no I/O: types, selectors, patches, errors.
+//! Internal to anatomy, without a stable API: the parts of a Kubernetes API server that need no I/O.
 //!
 //! Objects are JSON values. The properties of a kind are data: its [`Resource`] (names, scope,
 //! subresources) and its [`Schema`] (fields, types, merge rules). Built-in kinds come from two
 //! tables in `data/`; those of custom resources can come from their definitions.
 
 pub mod apply;
-#[doc(hidden)]
 pub mod autoscaling;
 mod bounds;
 pub mod conversion;
 pub mod cron;
 pub mod custom;
 pub mod decode;
-pub mod defaults;
+mod defaults;
 pub mod deletion;
 pub mod go;
 pub mod json_path;
 pub mod json_text;
 pub mod limits;
-#[doc(hidden)]
 pub mod manifest;
 pub mod nesting;
-#[doc(hidden)]
 pub mod numbers;
 pub mod openapi;
 pub mod patch;
 mod pod_resources;
 pub mod pod_security;
 pub mod prepare;
-#[doc(hidden)]
 pub mod process_wide;
 pub mod protobuf;
 pub mod quantity;
@@ -37,13 +33,11 @@ pub mod resource;
 pub mod scale;
 pub mod schema;
 pub mod selector;
-pub mod status;
+mod status;
 pub mod strategic;
 pub mod table;
 pub mod template_hash;
 pub mod validate;
-#[doc(hidden)]
-pub mod websocket;
 pub mod yaml;
 
 pub use resource::Resource;
@@ -60,7 +54,6 @@ fn text_of<'a>(object: &'a serde_json::Value, name: &str) -> &'a str {
 }
 
 /// Returns the items of a list; none for any other value.
-#[doc(hidden)]
 pub fn items(list: &serde_json::Value) -> impl DoubleEndedIterator<Item = &serde_json::Value> {
     list.as_array().into_iter().flatten()
 }

@@ -52,9 +52,12 @@ pub fn documents(text: &str) -> Result<Vec<(usize, Value)>, Mistake> {
         };
         let located = error.strip_prefix("yaml: line ").and_then(|rest| rest.split_once(": "));
         let (line, why) = located.unwrap_or(("1", error.trim_start_matches("yaml: ")));
-        let hint = match part.contains("{{") {
-            true => "; for a chart, use the output of `helm template`",
-            false => "",
+        let hint = if part.lines().any(|line| line.starts_with("```")) {
+            "; remove the Markdown fence"
+        } else if part.contains("{{") {
+            "; for a chart, use the output of `helm template`"
+        } else {
+            ""
         };
         let line = first + line.parse::<usize>().unwrap_or(1).saturating_sub(1);
         Err(Mistake { line, message: format!("invalid YAML: {why}{hint}") })
@@ -187,6 +190,13 @@ mod tests {
         assert_eq!(found[1].1["metadata"], serde_json::json!({ "name": "b" }));
         let lines = ["ports[1].name", "ports[1].other", "metadata.name", "other"];
         assert_eq!(lines.map(|field| line_of(TWO, 4, field)), [14, 13, 9, 6]);
+    }
+
+    #[test]
+    fn markdown_fence_is_named_as_the_cause() {
+        let mistake = objects(&format!("```yaml\n{TWO}```\n")).expect_err("a fence");
+        assert!(mistake.message.ends_with("remove the Markdown fence"), "{mistake:?}");
+        assert_eq!(mistake.line, 1);
     }
 
     #[test]

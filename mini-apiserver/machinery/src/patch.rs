@@ -190,7 +190,6 @@ pub fn without_nulls(value: &Value) -> Value {
 
 /// Returns an object to apply without its nulls, and without the empty maps and lists that would clear those of
 /// `stored`. Server-side apply turns both into nulls that a custom resource's schema rejects.
-#[doc(hidden)]
 pub fn without_cleared(applied: &Value, stored: &Value) -> Value {
     let Value::Object(fields) = applied else { return without_nulls(applied) };
     let is_empty =

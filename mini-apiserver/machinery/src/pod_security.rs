@@ -36,9 +36,9 @@ impl Level {
 }
 
 /// A level with the rules of a release. It is displayed as `baseline:v1.30`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
+    /// The standard that pods must meet.
     pub level: Level,
     /// The minor version of the release; `None` for the latest one.
     pub minor: Option<u32>,

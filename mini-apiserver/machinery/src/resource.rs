@@ -125,11 +125,6 @@ impl Resource {
         qualify(&self.plural, &self.group)
     }
 
-    /// Returns the kind that messages use, for example `Pod` or `Deployment.apps`.
-    pub fn qualified_kind(&self) -> String {
-        qualify(&self.kind, &self.group)
-    }
-
     /// Returns a subresource.
     pub fn subresource(&self, name: &str) -> Option<&Subresource> {
         self.subresources.iter().find(|subresource| subresource.name == name)

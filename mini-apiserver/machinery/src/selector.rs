@@ -133,19 +133,16 @@ impl Selector {
     }
 
     /// Whether the conditions on fields hold. `value` returns [`Selector::field`] for a path.
-    #[doc(hidden)]
     pub fn matches_fields<V: Borrow<Value>>(&self, value: impl Fn(&str) -> V) -> bool {
         self.fields.iter().all(|field| field.matches(value(&field.path).borrow()))
     }
 
     /// Whether it has a condition on labels.
-    #[doc(hidden)]
     pub fn has_labels(&self) -> bool {
         !self.labels.is_empty()
     }
 
     /// Returns the value of an object that a condition on a path compares.
-    #[doc(hidden)]
     pub fn field<'a>(object: &'a Value, path: &str) -> &'a Value {
         let found = path.split('.').fold(object, |value, name| &value[name]);
         let is_source = path == "source.component" && found.is_null();

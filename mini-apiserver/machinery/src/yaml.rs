@@ -4,7 +4,6 @@
 pub(crate) mod odd_spaces;
 mod write;
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::Engine;
@@ -30,7 +29,7 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
     {
         return Ok(value);
     }
-    let text = unicode(text).ok_or("yaml: invalid Unicode")?;
+    let text = harness_env::text::decode(text).map_err(|error| format!("yaml: {error}"))?;
     let parser = Parser::new_from_str(&text);
     let mut reader = Reader {
         parser,
@@ -48,17 +47,6 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
             event => return reader.value(event, 0),
         }
     }
-}
-
-/// Decodes UTF-8, or UTF-16 after its byte order mark.
-fn unicode(text: &[u8]) -> Option<Cow<'_, str>> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match text {
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => return str::from_utf8(rest).ok().map(Cow::from),
-    };
-    let (pairs, []) = rest.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect()
 }
 
 struct Reader<'a, 'b> {

@@ -1,14 +1,20 @@
 //! Watches over WebSocket, as fabric8 opens them. `requests` holds kube-apiserver to the same answers.
 
-use std::io::{BufRead, Write};
+use std::io::{Read, Write};
 
-use apimachinery::websocket::{Frame, Kind};
 use serde_json::{Value, json};
 
 use crate::requests::start_program;
 use crate::upstream::{Answer, Client};
 
 const MAPS: &str = "/api/v1/namespaces/kube-public/configmaps";
+
+// The first byte of a frame that holds a whole message.
+const TEXT: u8 = 0x81;
+const BINARY: u8 = 0x82;
+const CLOSE: u8 = 0x88;
+const PING: u8 = 0x89;
+const PONG: u8 = 0x8a;
 
 /// Sends the handshake of the example in RFC 6455.
 fn open(client: &mut Client, query: &str, accept: &str) -> Answer {
@@ -25,24 +31,25 @@ fn open(client: &mut Client, query: &str, accept: &str) -> Answer {
         .expect("an answer")
 }
 
-/// Returns the next frame; `None` at the end of the connection.
-fn receive(client: &mut Client) -> Option<Frame> {
-    let mut bytes = Vec::new();
-    loop {
-        let more = client.connection().fill_buf().ok().filter(|more| !more.is_empty())?;
-        let known = bytes.len();
-        bytes.extend(more);
-        let parsed = Frame::parse(&bytes).expect("a frame");
-        client.connection().consume(parsed.as_ref().map_or(bytes.len(), |it| it.1) - known);
-        if let Some((frame, _)) = parsed {
-            return Some(frame);
-        }
-    }
+/// Returns the first byte and the payload of the next frame; `None` at the end of the connection.
+fn receive(client: &mut Client) -> Option<(u8, Vec<u8>)> {
+    let mut read = |length| {
+        let mut bytes = vec![0; length];
+        client.connection().read_exact(&mut bytes).ok().map(|()| bytes)
+    };
+    let head = read(2)?;
+    let length = match head[1] {
+        126 => read(2)?,
+        127 => read(8)?,
+        short => vec![short],
+    };
+    let length = length.into_iter().fold(0, |all, byte| all << 8 | usize::from(byte));
+    Some((head[0], read(length).expect("a whole frame")))
 }
 
 /// Sends a short frame with a mask, as every client must.
 fn send(client: &mut Client, code: u8, data: &[u8]) {
-    let head = [0x80 | code, 0x80 | data.len() as u8, 1, 1, 1, 1];
+    let head = [code, 0x80 | data.len() as u8, 1, 1, 1, 1];
     let frame: Vec<u8> = head.into_iter().chain(data.iter().map(|byte| byte ^ 1)).collect();
     let stream = client.connection().get_mut();
     stream.write_all(&frame).and_then(|()| stream.flush()).expect("it is open");
@@ -57,16 +64,16 @@ pub fn check(connect: impl Fn() -> Client) {
     for size in [0, 1000, 200_000] {
         let map = json!({ "metadata": { "generateName": "a" }, "data": { "a": "a".repeat(size) } });
         let created = user.send("POST", MAPS, &map).body;
-        let frame = receive(&mut watch).expect("an event");
-        assert_eq!((frame.kind, frame.is_last), (Kind::Text, true));
-        let event: Value = serde_json::from_slice(&frame.data).expect("one document");
+        let (code, data) = receive(&mut watch).expect("an event");
+        assert_eq!(code, TEXT);
+        let event: Value = serde_json::from_slice(&data).expect("one document");
         assert_eq!(event, json!({ "type": "ADDED", "object": created }));
     }
-    send(&mut watch, 9, b"ping");
-    let pong = receive(&mut watch).expect("a pong");
-    assert_eq!((pong.kind, &pong.data[..]), (Kind::Pong, &b"ping"[..]));
-    send(&mut watch, 8, &1000u16.to_be_bytes());
-    assert_eq!(receive(&mut watch).map(|frame| frame.kind), Some(Kind::Close));
+    send(&mut watch, PING, b"ping");
+    assert_eq!(receive(&mut watch), Some((PONG, b"ping".to_vec())));
+    let normal_end = Some((CLOSE, 1000u16.to_be_bytes().to_vec()));
+    send(&mut watch, CLOSE, &1001u16.to_be_bytes());
+    assert_eq!(receive(&mut watch), normal_end);
     assert_eq!(receive(&mut watch), None);
 
     let mut watch = connect();
@@ -75,11 +82,10 @@ pub fn check(connect: impl Fn() -> Client) {
         101
     );
     for _ in 0..3 {
-        let frame = receive(&mut watch).expect("an event");
-        assert_eq!((frame.kind, &frame.data[..7]), (Kind::Binary, &b"\x0a\x05ADDED"[..]));
+        let (code, data) = receive(&mut watch).expect("an event");
+        assert_eq!((code, &data[..7]), (BINARY, &b"\x0a\x05ADDED"[..]));
     }
-    let end = receive(&mut watch).expect("the end of the watch");
-    assert_eq!((end.kind, &end.data[..]), (Kind::Close, &1000u16.to_be_bytes()[..]));
+    assert_eq!(receive(&mut watch), normal_end);
 
     assert_eq!(open(&mut connect(), "labelSelector=a%20b", "application/json").status, 400);
     assert_eq!(user.send("DELETE", MAPS, &Value::Null).status, 200);

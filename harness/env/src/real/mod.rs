@@ -26,9 +26,7 @@ use crate::net::{Listener, Stream};
 use crate::rng::derive;
 use crate::wall_time::WallTime;
 
-#[doc(hidden)]
 pub use hangup::{HANGUP_THREAD, end_on_hangup};
-#[doc(hidden)]
 pub use replacement::{Replacement, replace_file};
 
 /// A process on a real machine.

@@ -5,6 +5,8 @@
 //!
 //! A rename cannot replace a file that has further hard links, is a mount point, or is in a folder that is not
 //! writable. Such a file grows to its new size before any old byte changes, which protects it from a full disk.
+//!
+//! `atomic-write-file` does not fit: it replaces links, drops extended attributes, and fails on a mount point.
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Seek, Write};
@@ -13,6 +15,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fc
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD, OFlags, XattrFlags};
+use tempfile::{NamedTempFile, TempPath};
 
 /// The mode of a new file, before the umask.
 const DEFAULT_MODE: u32 = 0o666;
@@ -147,7 +150,7 @@ impl Write for Replacement {
 #[derive(Debug)]
 struct Draft {
     file: File,
-    name: Option<PathBuf>,
+    name: Option<TempPath>,
 }
 
 impl Draft {
@@ -162,7 +165,8 @@ impl Draft {
         if let Some(file) = unnamed.ok().filter(|file| path_of_descriptor(file).exists()) {
             return Ok(Draft { file, name: None });
         }
-        let (file, name) = with_free_name(target, |name| options.create_new(true).open(name))?;
+        let (file, name) =
+            create_beside(target, |name| options.create_new(true).open(name))?.into_parts();
         Ok(Draft { file, name: Some(name) })
     }
 
@@ -189,16 +193,17 @@ impl Draft {
         if target.exists() {
             self.file.sync_all()?;
         }
-        if self.name.is_none() {
-            let own = path_of_descriptor(&self.file);
-            let link = |name: &Path| {
-                Ok(rustix::fs::linkat(CWD, &own, CWD, name, AtFlags::SYMLINK_FOLLOW)?)
-            };
-            self.name = Some(with_free_name(target, link)?.1);
-        }
-        self.name.iter().try_for_each(|name| fs::rename(name, target))?;
-        self.name = None;
-        Ok(())
+        let name = match self.name.take() {
+            Some(name) => name,
+            None => {
+                let own = path_of_descriptor(&self.file);
+                let link = |name: &Path| {
+                    Ok(rustix::fs::linkat(CWD, &own, CWD, name, AtFlags::SYMLINK_FOLLOW)?)
+                };
+                create_beside(target, link)?.into_temp_path()
+            }
+        };
+        Ok(name.persist(target)?)
     }
 
     fn into_bytes(mut self) -> io::Result<Vec<u8>> {
@@ -208,29 +213,16 @@ impl Draft {
     }
 }
 
-impl Drop for Draft {
-    fn drop(&mut self) {
-        drop(self.name.take().map(fs::remove_file));
-    }
-}
-
 fn path_of_descriptor(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
-/// Calls `create` with names beside `target`, until one does not exist.
-fn with_free_name<T>(
+/// Calls `create` with a free name in the directory of `target`.
+fn create_beside<T>(
     target: &Path,
-    mut create: impl FnMut(&Path) -> io::Result<T>,
-) -> io::Result<(T, PathBuf)> {
-    let mut number = 0u64;
-    loop {
-        let name = target.with_file_name(format!(".draft-{}-{number}", std::process::id()));
-        match create(&name) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
-            created => return Ok((created?, name)),
-        }
-    }
+    create: impl FnMut(&Path) -> io::Result<T>,
+) -> io::Result<NamedTempFile<T>> {
+    tempfile::Builder::new().prefix(".draft-").make_in(target.with_file_name("."), create)
 }
 
 /// Returns the name at the end of the symbolic links, which need not exist. A link in `/proc` leads to no name.

@@ -1,6 +1,9 @@
 //! Tables with columns as wide as their content. The last column wraps at the width of the page.
 
+use anstyle::Style;
+use comfy_table::presets::NOTHING;
 use harness_scenario::escape;
+use textwrap::core::display_width;
 
 use super::text::{Paint, wrap};
 
@@ -12,7 +15,7 @@ pub struct Table {
 
 /// The indentation of the table, and the space between its columns.
 const INDENT: usize = 2;
-const GAP: usize = 2;
+const GAP: u16 = 2;
 /// The minimum width of the last column, even if the table becomes wider than the page.
 const LAST_MIN: usize = 20;
 
@@ -40,36 +43,31 @@ impl Table {
     /// Renders the table.
     pub fn text(&self) -> String {
         let last = self.heads.len() - 1;
-        let widths: Vec<usize> = (0..last)
-            .map(|n| {
-                let cells = self.rows.iter().map(|row| row[n].chars().count());
-                cells.chain([self.heads[n].chars().count()]).max().unwrap_or(0)
-            })
-            .collect();
-        let before: usize = INDENT + widths.iter().map(|width| width + GAP).sum::<usize>();
-        let room = super::width().saturating_sub(before).max(LAST_MIN);
-        let (dim, head) = (Paint::DIM, self.heads.iter().map(|head| (*head).to_owned()));
-        let mut page = format!("{dim}{}{dim:#}\n", line(&widths, &head.collect::<Vec<_>>()));
-        for row in &self.rows {
-            let mut wrapped = wrap(&row[last], room).into_iter();
-            let mut cells = row.clone();
-            cells[last] = wrapped.next().unwrap_or_default();
-            page += &format!("{}\n", line(&widths, &cells));
-            for more in wrapped {
-                page += &format!("{:before$}{more}\n", "");
-            }
+        // `comfy-table` could wrap the cells too, but it would split long paths and commands.
+        let before: usize = (0..last).map(|n| self.column_width(n) + usize::from(GAP)).sum();
+        let room = super::width().saturating_sub(INDENT + before).max(LAST_MIN);
+        let mut table = comfy_table::Table::new();
+        table.load_style(NOTHING).set_header(&self.heads);
+        for mut row in self.rows.iter().cloned() {
+            row[last] = wrap(&row[last], room).join("\n");
+            table.add_row(row);
+        }
+        for column in table.column_iter_mut() {
+            column.set_padding((0, GAP));
+        }
+        let mut page = String::new();
+        for (n, line) in table.lines().enumerate() {
+            let style = if n == 0 { Paint::DIM } else { Style::new() };
+            let line = format!("{:INDENT$}{line}", "");
+            page += &format!("{style}{}{style:#}\n", line.trim_end());
         }
         page
     }
-}
 
-fn line(widths: &[usize], cells: &[String]) -> String {
-    let mut line = " ".repeat(INDENT);
-    for (width, cell) in widths.iter().zip(cells) {
-        line += &format!("{cell:width$}{:GAP$}", "");
+    fn column_width(&self, n: usize) -> usize {
+        let cells = self.rows.iter().map(|row| row[n].as_str()).chain([self.heads[n]]);
+        cells.map(display_width).max().unwrap_or(0)
     }
-    line += cells.last().map_or("", String::as_str);
-    line.trim_end().to_owned()
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@ use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
 use harness_scenario::escape;
+use textwrap::core::{Word, display_width};
+use textwrap::wrap_algorithms::wrap_first_fit;
 
 pub use harness_scenario::describe_duration as duration;
 
@@ -35,8 +37,9 @@ pub fn paint(style: Style, text: &str) -> String {
 
 /// Adds a heading with a line to the right margin.
 pub fn heading(page: &mut String, text: &str) {
-    let rule = "─".repeat(super::width().saturating_sub(text.chars().count() + 4));
-    let text = paint(Paint::HEAD, &escape::terminal(text));
+    let text = escape::terminal(text);
+    let rule = "─".repeat(super::width().saturating_sub(display_width(&text) + 4));
+    let text = paint(Paint::HEAD, &text);
     let rule = paint(Paint::DIM, &rule);
     let _ = writeln!(page, "{} {text} {rule}", paint(Paint::DIM, "──"));
 }
@@ -46,18 +49,12 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
     fill(escape::terminal(text).split_whitespace(), width)
 }
 
+/// Joins words into lines. A word is never split, so that a path or an argument can be copied.
 fn fill<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in words {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
+    let spaced: Vec<String> = words.map(|word| format!("{word} ")).collect();
+    let words: Vec<Word<'_>> = spaced.iter().map(|word| Word::from(word)).collect();
+    let lines = wrap_first_fit(&words, &[width as f64]).into_iter().filter(|line| !line.is_empty());
+    lines.map(|line| Vec::from_iter(line.iter().map(|word| word.word)).join(" ")).collect()
 }
 
 /// Adds a wrapped paragraph. The first line begins with `first`, which must be `indent` columns
@@ -96,7 +93,6 @@ pub fn thousands(n: u64) -> String {
 }
 
 /// Formats a count with a noun that has a regular plural: `1 run`, `5,700 runs`.
-#[doc(hidden)]
 pub fn counted(count: usize, noun: &str) -> String {
     format!("{} {noun}{}", thousands(count as u64), if count == 1 { "" } else { "s" })
 }
@@ -120,6 +116,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn lines_break_between_words_by_their_columns() {
+        assert_eq!(wrap("ab  cd e a-long-word f", 5), ["ab cd", "e", "a-long-word", "f"]);
+        assert_eq!(
+            wrap("注文 決済 e\u{301}e\u{301}e\u{301}", 8),
+            ["注文", "決済 e\u{301}e\u{301}e\u{301}"]
+        );
+        assert!(wrap(" ", 5).is_empty());
+    }
 
     proptest! {
         #[test]

@@ -20,6 +20,9 @@ const UNITS: [(u128, &[&str]); 7] = [
 /// Parses a duration of at most 30 days: `250ms`, `90 s`, `1 h 30 min`, `1.5 hours`, `0:01:30`.
 ///
 /// A number without a unit, `1:30` and `1,500 ms` are ambiguous, and so they are no durations.
+///
+/// The parser of `jiff` does not fit: it reads `1,500 ms` as 1.5 ms, and rejects `1.5 days`, `.5s` and `30s1m`,
+/// which saved scenarios can contain.
 pub fn parse_duration(written: &str) -> Option<Duration> {
     let written = written.trim().to_lowercase();
     let nanos = match written.split(':').collect::<Vec<_>>()[..] {
@@ -111,6 +114,8 @@ mod tests {
             assert_eq!(parse_duration(written), Some(Duration::from_secs(90)), "{written}");
         }
         assert_eq!(parse_duration("0.1 ms"), Some(Duration::from_micros(100)));
+        assert_eq!(parse_duration(".5s"), Some(Duration::from_millis(500)));
+        assert_eq!(parse_duration("1.5 days"), Some(Duration::from_secs(36 * 3600)));
         assert_eq!(parse_duration("30 days"), Some(DURATION_MAX));
     }
 

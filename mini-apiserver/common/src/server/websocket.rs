@@ -5,10 +5,7 @@
 
 use std::io;
 
-use apimachinery::websocket::{DATA_MAX, Frame, encode};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::header::{
     CONNECTION, CONTENT_TYPE, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
     UPGRADE, WARNING,
@@ -19,16 +16,19 @@ use http_body_util::BodyExt;
 use hyper::body::Body;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Mutex;
+use tungstenite::handshake::derive_accept_key;
+use tungstenite::protocol::frame::coding::{CloseCode, OpCode};
+use tungstenite::protocol::frame::{CloseFrame, Frame};
+use tungstenite::protocol::{Role, WebSocketConfig};
+use tungstenite::{Error, Message, WebSocket};
 
-pub use apimachinery::websocket::Kind;
+pub use tungstenite::protocol::frame::coding::Data as Kind;
 
-/// The text that the standard appends to the key of a client.
-const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/// The status of a normal end.
-const NORMAL: u16 = 1000;
+/// The largest accepted message in bytes (`DefaultMaxPayloadBytes` in Go's `x/net/websocket`).
+const MESSAGE_BYTES_MAX: usize = 32 << 20;
+const READ_BYTES: usize = 4096;
 
 fn words(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
@@ -80,13 +80,12 @@ impl Handshake {
         self,
         protocol: Option<&str>,
     ) -> (Response<()>, impl Future<Output = io::Result<Socket>> + Send + use<>) {
-        let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, &[self.key.as_bytes(), KEY_SUFFIX].concat());
         let mut response = Response::new(());
         *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
         for (name, value) in [
             (UPGRADE, Some("websocket")),
             (CONNECTION, Some("Upgrade")),
-            (SEC_WEBSOCKET_ACCEPT, Some(&STANDARD.encode(hash))),
+            (SEC_WEBSOCKET_ACCEPT, Some(&derive_accept_key(self.key.as_bytes()))),
             (SEC_WEBSOCKET_PROTOCOL, protocol),
         ] {
             let value = value.and_then(|value| HeaderValue::from_str(value).ok());
@@ -161,9 +160,32 @@ pub struct Socket {
 
 struct Input {
     stream: Box<dyn AsyncRead + Send + Unpin>,
-    unread: BytesMut,
-    /// The parts of the current message.
-    message: Vec<u8>,
+    parser: WebSocket<Unread>,
+}
+
+/// The received bytes, as a non-blocking stream for tungstenite.
+///
+/// It discards tungstenite's replies, and [`Socket`] sends its own: tungstenite would echo the client's close status,
+/// while Kubernetes always sends 1000.
+struct Unread(BytesMut);
+
+impl io::Read for Unread {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.0.is_empty() {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        (&mut self.0).reader().read(into)
+    }
+}
+
+impl io::Write for Unread {
+    fn write(&mut self, reply: &[u8]) -> io::Result<usize> {
+        Ok(reply.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 struct Output {
@@ -174,9 +196,15 @@ struct Output {
 
 impl Socket {
     /// Uses a stream whose handshake is complete.
-    pub fn new(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
+    fn new(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Self {
         let (input, output) = tokio::io::split(stream);
-        let input = Input { stream: Box::new(input), unread: BytesMut::new(), message: Vec::new() };
+        let limits = WebSocketConfig::default()
+            .read_buffer_size(READ_BYTES)
+            .max_frame_size(Some(MESSAGE_BYTES_MAX))
+            .max_message_size(Some(MESSAGE_BYTES_MAX));
+        let parser =
+            WebSocket::from_raw_socket(Unread(BytesMut::new()), Role::Server, Some(limits));
+        let input = Input { stream: Box::new(input), parser };
         let output = Output { stream: Box::new(output), unsent: BytesMut::new() };
         Socket { input: input.into(), output: output.into() }
     }
@@ -186,30 +214,26 @@ impl Socket {
     /// # Errors
     /// The connection has failed, or a message is malformed or too long.
     pub async fn receive(&self) -> io::Result<Option<Vec<u8>>> {
-        let Input { stream, unread, message } = &mut *self.input.lock().await;
+        let Input { stream, parser } = &mut *self.input.lock().await;
         loop {
-            let Some((frame, size)) = Frame::parse(unread).map_err(io::Error::other)? else {
-                unread.reserve(4096);
-                match stream.read_buf(unread).await? {
-                    0 => return Ok(None),
-                    _ => continue,
+            match parser.read() {
+                Ok(Message::Close(_)) => return Ok(None),
+                Ok(Message::Ping(data)) => self.send_frame(Frame::pong(data)).await?,
+                Ok(Message::Pong(_)) => {}
+                Ok(message) => return Ok(Some(message.into_data().into())),
+                // The client has sent its close frame, and only the end of the stream remains.
+                Err(Error::ConnectionClosed | Error::AlreadyClosed) => {
+                    return tokio::io::copy(stream, &mut tokio::io::sink()).await.map(|_| None);
                 }
-            };
-            unread.advance(size);
-            match frame.kind {
-                Kind::Close => return Ok(None),
-                Kind::Ping => self.send(Kind::Pong, &frame.data).await?,
-                Kind::Pong => {}
-                _ if message.len() + frame.data.len() > DATA_MAX => {
-                    let why = format!("a message of WebSocket has more than {DATA_MAX} bytes");
-                    return Err(io::Error::other(why));
-                }
-                Kind::Continuation | Kind::Text | Kind::Binary => {
-                    message.extend(frame.data);
-                    if frame.is_last {
-                        return Ok(Some(std::mem::take(message)));
+                // The parser has used up the received bytes.
+                Err(Error::Io(_)) => {
+                    let Unread(unread) = parser.get_mut();
+                    unread.reserve(READ_BYTES);
+                    if stream.read_buf(unread).await? == 0 {
+                        return Ok(None);
                     }
                 }
+                Err(error) => return Err(io::Error::other(error)),
             }
         }
     }
@@ -219,8 +243,12 @@ impl Socket {
     /// # Errors
     /// The connection has failed.
     pub async fn send(&self, kind: Kind, data: &[u8]) -> io::Result<()> {
+        self.send_frame(Frame::message(data.to_vec(), OpCode::Data(kind), true)).await
+    }
+
+    async fn send_frame(&self, frame: Frame) -> io::Result<()> {
         let Output { stream, unsent } = &mut *self.output.lock().await;
-        unsent.extend_from_slice(&encode(kind, data));
+        frame.format(&mut unsent.writer()).map_err(io::Error::other)?;
         stream.write_all_buf(unsent).await?;
         stream.flush().await
     }
@@ -230,7 +258,53 @@ impl Socket {
     /// # Errors
     /// The connection has failed.
     pub async fn close(&self) -> io::Result<()> {
-        self.send(Kind::Close, &NORMAL.to_be_bytes()).await?;
+        let normal = CloseFrame { code: CloseCode::Normal, reason: "".into() };
+        self.send_frame(Frame::close(Some(normal))).await?;
         self.output.lock().await.stream.shutdown().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a server that has received these bytes, and its client. The masks in the tests are zero.
+    async fn after(bytes: &[u8]) -> (Socket, tokio::io::DuplexStream) {
+        let (mut client, server) = tokio::io::duplex(1024);
+        client.write_all(bytes).await.expect("room");
+        client.shutdown().await.expect("it is open");
+        (Socket::new(server), client)
+    }
+
+    #[tokio::test]
+    async fn fragments_are_joined_around_a_ping_and_any_close_gets_status_1000() {
+        let frames: [&[u8]; 4] = [
+            b"\x02\x82\0\0\0\0ab",
+            b"\x89\x81\0\0\0\0p",
+            b"\x80\x81\0\0\0\0c",
+            b"\x88\x82\0\0\0\0\x03\xe9",
+        ];
+        let (socket, mut client) = after(&frames.concat()).await;
+        assert_eq!(socket.receive().await.expect("a message"), Some(b"abc".to_vec()));
+        socket.send(Kind::Text, b"hi").await.expect("room");
+        assert_eq!(socket.receive().await.expect("a close frame"), None);
+        socket.close().await.expect("room");
+        assert_eq!(socket.receive().await.expect("the end"), None);
+        let mut sent = Vec::new();
+        client.read_to_end(&mut sent).await.expect("the end");
+        assert_eq!(sent, b"\x8a\x01p\x81\x02hi\x88\x02\x03\xe8");
+    }
+
+    #[tokio::test]
+    async fn malformed_frame_is_refused_and_a_huge_one_before_its_data() {
+        for frame in [
+            &b"\x83\x80\0\0\0\0"[..],
+            b"\xc1\x80\0\0\0\0",
+            b"\x09\x80\0\0\0\0",
+            b"\x82\x01a",
+            b"\x82\xff\0\0\0\0\x02\0\0\x01\0\0\0\0",
+        ] {
+            assert!(after(frame).await.0.receive().await.is_err(), "{frame:?}");
+        }
     }
 }

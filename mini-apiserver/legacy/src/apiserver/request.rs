@@ -218,33 +218,10 @@ impl Query {
 
     /// Returns `timeout`, a Go duration such as `1m30s`, if it is valid.
     pub fn timeout(&self) -> Option<Duration> {
-        go_duration(self.get("timeout"))
+        let timeout = apimachinery::go::parse_duration(self.get("timeout"))?;
+        timeout.is_positive().then(|| timeout.unsigned_abs())
     }
 }
-
-fn go_duration(text: &str) -> Option<Duration> {
-    let mut total = Duration::ZERO;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let number: u64 = rest[..digits].parse().ok()?;
-        let unit_end = rest[digits..].find(|c: char| c.is_ascii_digit());
-        let unit_end = unit_end.map_or(rest.len(), |end| digits + end);
-        let unit = match &rest[digits..unit_end] {
-            "ms" => Duration::from_millis(1),
-            "s" => Duration::from_secs(1),
-            "m" => Duration::from_secs(60),
-            "h" => Duration::from_secs(3600),
-            _ => return None,
-        };
-        total = total.checked_add(unit.checked_mul(u32::try_from(number).ok()?)?)?;
-        rest = &rest[unit_end..];
-    }
-    (total > Duration::ZERO).then_some(total)
-}
-
-// The names of the first release.
-pub use self::{RequestInfo as Asked, Subresource as Sub};
 
 #[cfg(test)]
 mod tests {

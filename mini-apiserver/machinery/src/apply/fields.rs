@@ -46,7 +46,7 @@ impl FieldSet {
     }
 
     /// Returns the set as JSON.
-    pub fn into_json(self) -> Value {
+    pub(crate) fn into_json(self) -> Value {
         Value::Object(self.0)
     }
 
@@ -56,12 +56,12 @@ impl FieldSet {
     }
 
     /// Marks the value that the set describes as a member, for [`FieldSet::attach`].
-    pub fn add_self(&mut self) {
+    pub(crate) fn add_self(&mut self) {
         self.0.insert(SELF.to_string(), Value::Object(Map::new()));
     }
 
     /// Removes the mark of [`FieldSet::add_self`].
-    pub fn remove_self(&mut self) {
+    pub(crate) fn remove_self(&mut self) {
         self.0.remove(SELF);
     }
 
@@ -98,7 +98,7 @@ impl FieldSet {
     }
 
     /// Adds the members of another set.
-    pub fn unite(&mut self, other: FieldSet) {
+    pub(crate) fn unite(&mut self, other: FieldSet) {
         unite(&mut self.0, other.0);
     }
 
@@ -146,7 +146,7 @@ impl<'a> Part<'a> {
     }
 
     /// Whether parts of the value belong to the set.
-    pub fn has_parts(self) -> bool {
+    pub(crate) fn has_parts(self) -> bool {
         self.0.keys().any(|key| key != SELF)
     }
 

@@ -110,7 +110,7 @@ impl Entry {
 
     /// Whether both entries belong to the same writer. A client that applies keeps its entry when it
     /// changes the version.
-    pub fn has_same_writer(&self, other: &Entry) -> bool {
+    pub(crate) fn has_same_writer(&self, other: &Entry) -> bool {
         self.operation == other.operation
             && self.manager == other.manager
             && self.subresource == other.subresource

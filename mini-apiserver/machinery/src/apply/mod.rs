@@ -12,9 +12,9 @@
 
 pub mod check;
 pub mod compare;
-pub mod fields;
+pub(crate) mod fields;
 pub mod managed;
-pub mod merge;
+pub(crate) mod merge;
 pub mod server_side;
 pub mod shape;
 pub mod versions;

@@ -72,7 +72,7 @@ impl<'a> Shape<'a> {
     }
 
     /// Returns a field that the schema names; `None` for entries of maps.
-    pub fn named_field(self, name: &str) -> Option<&'a Field> {
+    pub(crate) fn named_field(self, name: &str) -> Option<&'a Field> {
         match self.ty {
             Some(Type::Struct(index)) => self.schema.get(*index).field(name),
             _ => None,
@@ -88,7 +88,7 @@ impl<'a> Shape<'a> {
     ///
     /// # Errors
     /// The message of Kubernetes for an item without a key.
-    pub fn item_key(self, list: &'a List, item: &Value) -> Result<String, String> {
+    pub(crate) fn item_key(self, list: &'a List, item: &Value) -> Result<String, String> {
         let ListKind::Map(names) = &list.kind else {
             return match item {
                 Value::Object(_) => {

@@ -96,7 +96,7 @@ pub fn check(schema: &Structural, at: &str, value: &Value, old: Option<&Value>) 
 }
 
 /// The `field` of a cause that does not belong to a field.
-pub const NO_FIELD: &str = "<nil>";
+pub(crate) const NO_FIELD: &str = "<nil>";
 
 fn invalid(path: Place<'_>, value: &Value, why: String) -> Cause {
     Cause::invalid(path.field(), value, &format!("{path} in body {why}"))
@@ -339,15 +339,6 @@ fn check_items(
         outcome.add(invalid(path, &"".into(), "shouldn't contain duplicates".to_string()));
     }
     outcome.passed += 1;
-}
-
-/// Returns the old item with the same keys.
-pub fn old_item<'a>(
-    schema: &Structural,
-    item: &Value,
-    old: Option<&'a Value>,
-) -> Option<&'a Value> {
-    OldItems::new(schema, old).find(item)
 }
 
 /// The items of the list that another one replaces, by their keys.

@@ -32,7 +32,6 @@ pub fn conform(
 ///
 /// # Errors
 /// As [`conform`].
-#[doc(hidden)]
 pub fn conform_with_nulls(
     schema: &Structural,
     object: &mut Value,
@@ -172,7 +171,6 @@ fn remove_nulls(schema: &Structural, fields: &mut Map<String, Value>) {
 }
 
 /// Removes the nulls that decoding a document would remove.
-#[doc(hidden)]
 pub fn prune_nulls(schema: &Structural, value: &mut Value) {
     match (value, &schema.items) {
         (Value::Object(fields), _) => remove_nulls(schema, fields),

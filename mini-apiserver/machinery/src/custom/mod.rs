@@ -6,7 +6,7 @@ mod cel_input;
 pub mod check;
 pub mod coerce;
 mod conversion;
-pub mod definition;
+pub(crate) mod definition;
 mod embedded;
 pub mod expression;
 mod extensions;
@@ -21,7 +21,6 @@ mod rules;
 mod schema;
 pub mod structural;
 mod types;
-#[doc(hidden)]
 pub mod url;
 mod validate;
 

@@ -22,9 +22,13 @@ const PATH: &AsciiSet = &CONTROLS
 /// The parts of a URL.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Url {
+    /// For example `https`.
     pub scheme: String,
+    /// The host, with its port.
     pub host: String,
+    /// The path.
     pub path: String,
+    /// The text after `?`.
     pub query: String,
 }
 

@@ -80,7 +80,7 @@ pub fn subdomain(text: &str) -> Vec<String> {
 }
 
 /// A DNS label that begins with a letter (RFC 1035): the name of a Service.
-pub fn service_name(text: &str) -> Vec<String> {
+pub(crate) fn service_name(text: &str) -> Vec<String> {
     let mut faults = Vec::new();
     if text.len() > 63 {
         faults.push("must be no more than 63 characters".to_string());
@@ -166,7 +166,7 @@ pub fn label_value(text: &str) -> Vec<String> {
 }
 
 /// A key in a ConfigMap or a Secret.
-pub fn config_key(text: &str) -> Vec<String> {
+pub(crate) fn config_key(text: &str) -> Vec<String> {
     let mut faults = Vec::new();
     if text.len() > 253 {
         faults.push("must be no more than 253 characters".to_string());
@@ -189,7 +189,7 @@ pub fn config_key(text: &str) -> Vec<String> {
 }
 
 /// The name of an environment variable.
-pub fn variable_name(text: &str) -> Vec<String> {
+pub(crate) fn variable_name(text: &str) -> Vec<String> {
     let is_valid = text.bytes().all(|byte| (b' '..=b'~').contains(&byte) && byte != b'=');
     let fault = "a valid environment variable name must consist only of printable ASCII characters \
                  other than '='";

@@ -38,7 +38,6 @@ pub fn create(resource: &Resource, object: &Value) -> Vec<String> {
 }
 
 /// Returns the warnings of Kubernetes about an object. `old` is null for a new one.
-#[doc(hidden)]
 pub fn upstream(resource: &Resource, old: &Value, new: &Value) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some((path, _)) = pod_spec(resource, new) {
@@ -69,7 +68,6 @@ pub fn upstream(resource: &Resource, old: &Value, new: &Value) -> Vec<String> {
 }
 
 /// Returns the warnings of Kubernetes about a write to `status`.
-#[doc(hidden)]
 pub fn status(resource: &Resource, new: &Value) -> Vec<String> {
     let mut warnings = Vec::new();
     kinds::status(resource, new, &mut warnings);
@@ -99,7 +97,6 @@ pub fn update(resource: &Resource, object: &Value) -> Vec<String> {
 }
 
 /// Describes each ignored kind or field of an object, with its consequence.
-#[doc(hidden)]
 pub fn ignored_parts(resource: &Resource, object: &Value) -> Vec<String> {
     ignored::find(resource, object, pod_spec(resource, object))
 }

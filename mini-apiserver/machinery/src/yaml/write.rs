@@ -66,7 +66,7 @@ fn node(value: &Value, indent: usize, out: &mut String) {
 
 /// Whether a text is written as a block of lines.
 fn is_literal(text: &str) -> bool {
-    let is_plain = |c: char| c == '\n' || !c.is_control() && !is_break(c);
+    let is_plain = |c: char| c == '\n' || !c.is_control() && !needs_escape(c);
     text.trim_end_matches('\n').contains(|c| c != '\n')
         && text.contains('\n')
         && !text.starts_with([' ', '\n'])
@@ -75,9 +75,9 @@ fn is_literal(text: &str) -> bool {
         && text.chars().all(is_plain)
 }
 
-/// Whether YAML 1.1 takes a character for a line break or a byte order mark.
-fn is_break(c: char) -> bool {
-    matches!(c, '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}')
+/// Whether YAML 1.1 forbids a character, or takes it for a line break or a byte order mark.
+fn needs_escape(c: char) -> bool {
+    matches!(c, '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 fn literal(text: &str, indent: usize, out: &mut String) {
@@ -98,7 +98,7 @@ fn literal(text: &str, indent: usize, out: &mut String) {
 
 /// Returns a text in the simplest style in which it is read as the same text.
 fn inline(text: &str) -> String {
-    let is_special = text.chars().any(|c| c.is_control() || is_break(c));
+    let is_special = text.chars().any(|c| c.is_control() || needs_escape(c));
     let is_other_type = text == "<<"
         || !super::scalar(text, ScalarStyle::Plain, None).is_string()
         || is_time(text)
@@ -106,7 +106,7 @@ fn inline(text: &str) -> String {
     if is_special || is_other_type {
         // JSON escapes all but a few characters that YAML does not print.
         let escape = |c: char| match c {
-            c if is_break(c) || ('\u{7f}'..='\u{9f}').contains(&c) => {
+            c if needs_escape(c) || ('\u{7f}'..='\u{9f}').contains(&c) => {
                 format!("\\u{:04x}", c as u32)
             }
             c => c.to_string(),
@@ -170,6 +170,14 @@ mod tests {
     fn text_with_a_document_marker_is_read_back() {
         let text = write(&json!("---\nf"));
         assert_eq!(super::super::parse(text.as_bytes(), &mut Vec::new()), Ok(json!("---\nf")));
+    }
+
+    #[test]
+    fn characters_that_yaml_forbids_are_escaped() {
+        assert_eq!(
+            write(&json!(["a\u{fffe}", "\u{ffff}\nb"])),
+            "- \"a\\ufffe\"\n- \"\\uffff\\nb\"\n"
+        );
     }
 
     #[test]

@@ -24,10 +24,11 @@ impl FromStr for TokenFile {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut users = BTreeMap::new();
-        let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
-        let is_blank = |line: &str| line.chars().all(|c| c == ',' || c.is_whitespace());
-        for (line, number) in lines.zip(1..).filter(|(line, _)| !is_blank(line)) {
-            let fields = split(line).ok_or(format!("line {number}: a quote is not closed"))?;
+        for (line, number) in text.lines().flat_map(|line| line.split('\r')).zip(1..) {
+            let fields = split(line).map_err(|why| format!("line {number}: {why}"))?;
+            if fields.iter().all(String::is_empty) {
+                continue;
+            }
             let [token, name, uid, more @ ..] = &fields[..] else {
                 return Err(format!(
                     "line {number}: must have at least 3 columns (token, user name, user uid) \
@@ -47,19 +48,19 @@ impl FromStr for TokenFile {
     }
 }
 
-/// Returns the fields of a line without the spaces around them; `None` if a quote stays open.
-fn split(line: &str) -> Option<Vec<String>> {
-    let mut is_quoted = false;
-    let is_separator = |c: char| {
-        is_quoted ^= c == '"';
-        c == ',' && !is_quoted
-    };
-    let unquote = |field: &str| {
-        let quoted = field.strip_prefix('"').and_then(|field| field.strip_suffix('"'));
-        quoted.map_or_else(|| field.to_string(), |text| text.replace("\"\"", "\""))
-    };
-    let fields = line.split(is_separator).map(str::trim).map(unquote).collect();
-    (!is_quoted).then_some(fields)
+/// Returns the fields of a line without the spaces around them.
+fn split(line: &str) -> Result<Vec<String>, String> {
+    let mut reader = csv::ReaderBuilder::new().has_headers(false).from_reader(line.as_bytes());
+    let mut record = csv::StringRecord::new();
+    reader.read_record(&mut record).map_err(|error| error.to_string())?;
+    // `csv` accepts both mistakes, and the user would get the wrong groups. kube-apiserver refuses them.
+    if line.matches('"').count() % 2 == 1 {
+        return Err("a quote is not closed".to_owned());
+    }
+    if record.iter().any(|field| !field.starts_with('"') && field.trim_start().starts_with('"')) {
+        return Err("remove the space before the opening quote".to_owned());
+    }
+    Ok(record.iter().map(|field| field.trim().to_owned()).collect())
 }
 
 #[cfg(test)]
@@ -81,6 +82,8 @@ mod tests {
         for (text, expected) in [
             ("a,b,c\nd;e;f", "line 2: must have at least 3 columns"),
             ("a,b,c,\"d", "line 1: a quote is not closed"),
+            ("a,b,c,\"d\ne,f,g,h\"", "line 1: a quote is not closed"),
+            ("a, b, c, \"d,e\"", "line 1: remove the space before the opening quote"),
             ("\n,b,c", "line 2: the token or the user name is empty"),
         ] {
             assert!(text.parse::<TokenFile>().unwrap_err().starts_with(expected), "{text}");

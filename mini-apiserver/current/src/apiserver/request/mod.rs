@@ -156,14 +156,8 @@ impl Query {
     /// # Errors
     /// 400 if it is none.
     pub fn check_deadline(&self) -> Result<(), Status> {
-        let (text, is_number) = (self.get("timeout"), |c: char| c.is_ascii_digit() || c == '.');
-        let rest = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let is_unit =
-            |unit: &str| ["", "ns", "us", "µs", "μs", "ms", "s", "m", "h"].contains(&unit);
-        let is_valid = rest.starts_with(is_number)
-            && !rest.ends_with(is_number)
-            && rest.split(is_number).all(is_unit);
-        if is_valid || matches!(rest, "" | "0") {
+        let text = self.get("timeout");
+        if text.is_empty() || apimachinery::go::parse_duration(text).is_some() {
             return Ok(());
         }
         Err(Status::bad_request(format!(
