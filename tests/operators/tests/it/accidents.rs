@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use anatomy::{Manifests, Remedy};
+use anatomy::{Manifests, OperatorTest, Remedy};
 use example_operators::databases::api;
 use example_operators::public_bugs::{endless_writes, paid_twice};
 use example_operators::{pages, shards};
@@ -66,16 +66,52 @@ fn deletion_at_the_end_of_the_workload_hides_no_lost_work() {
     assert_fails(test, &["configmaps/default/child is missing", "before the deletion in step 2"]);
 }
 
+fn three_shards() -> OperatorTest {
+    anatomy::operator(shards::run)
+        .workload(|client| create_parent(client, "shards", json!({ "shards": "3" })))
+}
+
 #[test]
-fn replay_of_a_moment_that_does_not_occur_says_so() {
-    let replayed = anatomy::operator(shards::run).try_replay("kill@POST secrets/default/a");
-    let timeline = replayed.expect("a schedule").expect("no violation");
-    assert!(
-        timeline.ends_with(
-            "`kill@POST secrets/default/a` was not injected: no request or event matched it\n"
-        ),
-        "{timeline}"
-    );
+fn replay_fails_unless_each_of_its_faults_has_an_effect() {
+    let real = "kill@PATCH configmaps/default/users";
+    let absent = "kill@POST secrets/default/a";
+    let never = "was not injected: no request or event matched it";
+    let part = "only a part of the schedule was tested";
+    // This operator has no webhooks.
+    let idle = "webhook-outage@PATCH configmaps/default/users";
+    for (schedule, title) in [
+        (absent.to_owned(), format!("nothing was tested: `{absent}` {never}")),
+        (format!("{real}#99"), format!("nothing was tested: `{real}#99` {never}")),
+        (format!("{real}, {absent}"), format!("{part}: `{absent}` {never}")),
+        (format!("{real}, {real}"), format!("{part}: `{real}` {never}")),
+        (idle.to_owned(), format!("nothing was tested: `{idle}` had no effect")),
+    ] {
+        let replayed = three_shards().try_replay(&schedule).expect("a schedule");
+        let failure = replayed.expect_err(&schedule);
+        assert_eq!((failure.check(), failure.title()), ("effects", &*title));
+        assert_eq!(failure.schedule(), schedule);
+        assert!(!failure.to_string().contains("ANATOMY_ACCEPT"), "{failure}");
+    }
+    three_shards().replay(real);
+    let unchecked = three_shards().skip_check("effects").try_replay(absent).expect("a schedule");
+    assert!(unchecked.expect("no violation").ends_with(&format!("`{absent}` {never}\n")));
+}
+
+#[test]
+fn search_without_a_schedule_fails_unless_its_budget_is_zero() {
+    let test = three_shards().schedules(2);
+    let mut plan = test.plan().expect("a baseline");
+    let failure = plan.conclude([]).expect_err("no run");
+    assert_eq!(failure.title(), "nothing was tested: no schedule was executed");
+    plan.retain(|index| index % 3 == 2);
+    for failure in [plan.search(1, |_, _| {}), plan.conclude([])].map(Result::unwrap_err) {
+        assert_eq!(failure.check(), "host");
+        assert!(
+            failure.title().contains("shard is empty, because the test has only 2"),
+            "{failure}"
+        );
+    }
+    three_shards().schedules(0).run().expect("only the baseline");
 }
 
 #[test]

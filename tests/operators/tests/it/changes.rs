@@ -200,12 +200,24 @@ fn fault_during_the_upgrade_finds_a_migration_without_a_retry() {
 }
 
 #[test]
-fn unused_faults_and_rejected_values_get_a_warning() {
-    let test = titles(Habit::Correct).field_values(".spec.title", [3]).faults(["kill"]);
-    let text = format!("{:#}", test.schedules(1).findings());
-    for part in ["a value supplied for .spec.title was not tested", "this test only runs changes"] {
-        assert!(text.contains(part), "{text}");
+fn supplied_value_that_cannot_be_tested_fails_the_test() {
+    for test in [
+        titles(Habit::Correct).field_values(".spec.title", [3]),
+        titles(Habit::WritesInvalid).field_values(".spec.title", ["News"]),
+    ] {
+        let failure = test.schedules(1).run().unwrap_err();
+        assert_eq!(failure.check(), "effects");
+        assert!(failure.title().starts_with("a value supplied for .spec.title"), "{failure}");
     }
+}
+
+#[test]
+fn selected_faults_must_apply_to_an_upgrade_but_not_to_spec_changes() {
+    let upgrade = sites(Habit::Migrates).upgrade_from(version(Habit::Legacy));
+    let failure = upgrade.faults(["expired-lease"]).run().unwrap_err();
+    assert!(failure.title().contains("none of the selected faults applies"), "{failure}");
+    let coverage = titles(Habit::Correct).faults(["kill"]).schedules(1).coverage().unwrap();
+    assert!(coverage.to_string().contains("this test only runs changes"), "{coverage}");
 }
 
 #[test]
@@ -216,12 +228,13 @@ fn exit_before_an_upgrade_names_the_old_version() {
 }
 
 #[test]
-fn value_that_breaks_a_fresh_installation_is_skipped() {
+fn value_that_breaks_a_fresh_installation_is_skipped_and_its_replay_tests_nothing() {
     for (habit, reason) in
         [(Habit::Ignores, "never writes the status"), (Habit::WritesInvalid, "apiserver rejects")]
     {
-        let findings = titles(habit).replayed("set-field@Site/home .spec.title").unwrap();
-        let text = format!("{findings:#}");
-        assert!(findings.new.is_empty() && text.contains(reason), "{text}");
+        let failure =
+            titles(habit).try_replay("set-field@Site/home .spec.title").unwrap().unwrap_err();
+        assert_eq!(failure.check(), "effects");
+        assert!(failure.details().concat().contains(reason), "{failure}");
     }
 }

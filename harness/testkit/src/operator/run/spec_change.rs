@@ -14,7 +14,7 @@ use crate::operator::change::oracle::Oracle;
 use crate::operator::change::refusal::{Complaint, new_complaints};
 use crate::operator::change::target::Sibling;
 use crate::operator::compare::end_state::{EndState, describe};
-use crate::search::{Fault, FieldResult, RunResult};
+use crate::search::{EFFECTS, Fault, FieldResult, RunResult, Violation};
 use crate::text::matches;
 
 const SPEC_CHANGE: &str = "spec-change";
@@ -27,25 +27,28 @@ struct Judgement {
     result: FieldResult,
     /// Why the change was refused or skipped.
     reason: Option<String>,
+    /// Whether a value of the change is invalid, or does not work in a fresh installation.
+    has_unusable_value: bool,
     run: RunResult,
 }
 
 impl Judgement {
     fn of(result: FieldResult, run: RunResult) -> Self {
-        Judgement { result, reason: None, run }
+        Judgement { result, reason: None, has_unusable_value: false, run }
     }
 
     fn refused(by: &str, why: &str, run: RunResult) -> Self {
         Judgement {
             result: FieldResult::Refused,
             reason: Some(format!("refused by {by}: {why}")),
+            has_unusable_value: false,
             run,
         }
     }
 
     fn skipped(why: &str, run: RunResult) -> Self {
         let reason = Some(format!("the value does not work in a fresh installation: {why}"));
-        Judgement { result: FieldResult::Skipped, reason, run }
+        Judgement { result: FieldResult::Skipped, reason, has_unusable_value: true, run }
     }
 
     fn stopped(stop: Stop) -> Self {
@@ -76,7 +79,7 @@ pub(super) fn run(trials: &Trials<'_>, all: &Mutations, mutation: &Mutation) -> 
             sibling.target.name
         );
     }
-    let Judgement { result, reason, mut run } = judgement;
+    let Judgement { result, reason, has_unusable_value, mut run } = judgement;
     if let Some(violation) = &mut run.violation {
         let verb = match name.fault {
             Fault::SetField => "setting",
@@ -89,10 +92,18 @@ pub(super) fn run(trials: &Trials<'_>, all: &Mutations, mutation: &Mutation) -> 
         violation.details.insert(0, format!("{field}: {values}"));
     }
     let mut supplied = trials.case.fields.values.iter().filter(|it| !it.1.is_empty());
-    if !name.fault.is_repair() && supplied.any(|it| matches(&it.0, &name.moment.object)) {
-        run.warnings.extend(
-            reason.iter().map(|why| format!("a value supplied for {field} was not tested: {why}")),
-        );
+    if let Some(why) = &reason
+        && !name.fault.is_repair()
+        && supplied.any(|it| matches(&it.0, &name.moment.object))
+    {
+        let text = format!("a value supplied for {field} was not tested: {why}");
+        // A removal can fail for lack of any value, and an update because the field is immutable.
+        if has_unusable_value && name.fault != Fault::RemoveField && trials.case.has(EFFECTS) {
+            let details = vec![format!("{field}: {values}")];
+            run.violation = Some(Violation::new(EFFECTS, text, details).skippable(true));
+        } else {
+            run.warnings.insert(text);
+        }
     }
     run.changes.refused = usize::from(result == FieldResult::Refused);
     run.changes.add_field(field, result, reason.map(|why| format!("{}: {why}", name.fault.name())));
@@ -178,8 +189,13 @@ impl SpecChange<'_> {
         let versions = mutation.versions(base);
         let [first, .., last] = &versions[..] else { unreachable!("a change has an update") };
         // A careful operator stops the rollout of a broken value, and so rightly differs from a fresh installation.
-        if let Some(why) = self.find_breakage(last, Variant::Usual)? {
-            return Ok(Judgement::skipped(&why, RunResult::default()));
+        match self.find_breakage(last, Variant::Usual) {
+            Ok(None) => {}
+            Ok(Some(why)) => return Ok(Judgement::skipped(&why, RunResult::default())),
+            Err(stop @ Stop::Rejected(_)) => {
+                return Ok(Judgement { has_unusable_value: true, ..Judgement::stopped(stop) });
+            }
+            Err(stop) => return Err(stop),
         }
         let oracle = self.oracle(first, last)?;
         let updates = versions.windows(2).map(|it| trials.update(sample, &it[0], &it[1]));

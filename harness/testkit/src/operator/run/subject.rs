@@ -267,6 +267,10 @@ impl Subject for Operator {
         });
     }
 
+    fn has_faults(&self) -> bool {
+        Operator::has_faults(self)
+    }
+
     fn allows(&self, fault: Fault) -> bool {
         match fault {
             Fault::SecondReplica if self.hosting.is_deployed() => self

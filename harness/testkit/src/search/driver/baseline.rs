@@ -130,7 +130,7 @@ pub(super) fn replay<C: Subject>(
     warnings.extend(flaws.iter().map(|it| it.title().to_owned()));
     let mut run = case.run(settings, schedule, &expected);
     notes.extend(describe_gaps(&run.gaps, true));
-    let is_empty = settings.replay_needs_fault && run.missed.len() == schedule.0.len();
+    let untested = find_untested(&run, schedule).filter(|_| case.needs_effect());
     let mut failure = if run.violation.is_some() {
         if schedule.0.is_empty() {
             blame_files(case, &mut run);
@@ -154,15 +154,20 @@ pub(super) fn replay<C: Subject>(
             Err(why) => warnings.push(why),
         }
         failure
-    } else if let Some(missed) = run.missed.first().filter(|_| is_empty && case.needs_effect()) {
-        let mut violation = no_effect(&not_injected(missed));
-        if missed.fault.is_change() {
+    } else if let Some(flaw) = flaws.pop() {
+        // A run that ends like a failing baseline has not passed.
+        warnings.retain(|warning| warning != flaw.title());
+        flaw
+    } else if let Some(mut violation) = untested {
+        if let Some(missed) = run.missed.iter().find(|it| it.fault.is_change()) {
             let known = case.changes(&expected).map(|it| it.0).unwrap_or_default();
             violation.details.push(suggest_changes(missed, &known));
             violation.remedies.clear();
         }
         run.violation = Some(violation);
-        Failure::without_faults(&run, 2)
+        let mut failure = Failure::new(&run, schedule, 2, None);
+        failure.0.is_incomplete_replay = true;
+        failure
     } else {
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
@@ -189,6 +194,33 @@ pub(super) fn replay<C: Subject>(
         .extend((!violation.omitted.is_empty()).then(|| "the remaining differences:".to_owned()));
     violation.details.extend(violation.omitted.drain(..).map(|it| format!("  {it}")));
     Ok(Findings { notes, ..failure.into() })
+}
+
+/// Returns the violation of a replay that has tested less than its schedule names.
+fn find_untested(run: &RunResult, schedule: &Schedule) -> Option<Violation> {
+    if let Some(change) = schedule.change().filter(|_| run.missed.is_empty()) {
+        // A refusal is a valid way to handle a change.
+        if run.changes.has_effect() || run.changes.refused > 0 {
+            return None;
+        }
+        let mut violation = no_effect(&format!("`{change}` had no effect"));
+        violation.details.extend(run.changes.describe(true).lines().map(str::to_owned));
+        return Some(violation);
+    }
+    let idle = run.idle_faults().map(|injection| format!("`{injection}` had no effect"));
+    let reasons = Vec::from_iter(run.missed.iter().map(not_injected).chain(idle));
+    let (first, others) = reasons.split_first()?;
+    let mut violation = no_effect(first);
+    if reasons.len() < schedule.0.len() {
+        violation.title = format!("only a part of the schedule was tested: {first}");
+    }
+    violation.details.extend_from_slice(others);
+    if schedule.change().is_none() {
+        let advice =
+            "correct the schedule, or search again if the operator's requests have changed";
+        violation.details.push(advice.to_owned());
+    }
+    Some(violation)
 }
 
 /// Executes a failing schedule again, to see whether it repeats, and whether the program repairs it late or after a

@@ -306,7 +306,7 @@ impl<C: Subject> Test<C> {
     /// failure report.
     ///
     /// # Panics
-    /// Panics if the run fails a check or `schedule` is invalid.
+    /// Panics if `schedule` is invalid, if the run fails a check, or if a fault is not injected or has no effect.
     #[track_caller]
     pub fn replay(self, schedule: &str) {
         let findings = self.replayed(schedule).or_panic();

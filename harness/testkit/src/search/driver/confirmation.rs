@@ -100,10 +100,7 @@ fn generalize(injection: &Injection, history: &[Entry]) -> Injection {
 
 fn judge(known: &RunResult, real: &RunResult, has_begun: bool) -> Confirmation {
     use ConfirmationResult::{Confirmed, NotConfirmed, NotInjected};
-    let idle = real.history.iter().filter(|it| !it.has_effect);
-    let mut idle =
-        idle.filter_map(|it| Some(Injection { fault: it.fault?, moment: it.moment.clone() }));
-    let obstacle = match (real.missed.first(), idle.next()) {
+    let obstacle = match (real.missed.first(), real.idle_faults().next()) {
         _ if !has_begun => Some("the test fails there without any fault".to_owned()),
         (Some(missed), _) => Some(format!("the moment of `{missed}` was never reached there")),
         (None, idle) => idle.map(|it| format!("`{it}` had no effect there")),

@@ -19,6 +19,7 @@ use crate::search::report::accepted::AcceptedFindings;
 use crate::search::report::coverage::{Coverage, NewRequest, Passed, Summary};
 use crate::search::report::failure::{FailedRun, Failure};
 use crate::search::run::settings::Settings;
+use crate::text::counted;
 
 /// The name of the check that a fault has had an effect.
 pub(crate) const EFFECTS: &str = "effects";
@@ -39,6 +40,8 @@ pub struct Plan<'a, C: Subject> {
     pub(super) good: RunResult,
     names: BTreeSet<String>,
     pub(super) schedules: Vec<Schedule>,
+    /// Their number before [`Plan::retain`].
+    planned: usize,
     /// The largest number of schedules.
     pub(super) budget: usize,
     /// Whether it has only a part of the schedules, and whether the first one is among them.
@@ -104,7 +107,8 @@ impl<'a, C: Subject> Plan<'a, C> {
             all = order::alternate_with_late_watches(all);
         }
         let (changes, change_coverage) = case.changes(&expected).map_err(Failure::of_host)?;
-        if settings.has_chosen_faults && all.is_empty() && !changes.is_empty() {
+        let wants_faults = settings.has_chosen_faults && !settings.faults.is_empty();
+        if wants_faults && !case.has_faults() {
             warnings.push(
                 "none of the selected faults is injected: this test only runs changes".to_owned(),
             );
@@ -113,7 +117,8 @@ impl<'a, C: Subject> Plan<'a, C> {
             changes.iter().chain(&all).take(budget).map(|it| Schedule(vec![it.clone()])).collect();
         let rest = budget - schedules.len();
         schedules.extend(order::pairs(&all, &mut Rng::from_key(settings.seed), rest));
-        if budget > 0 && all.is_empty() && changes.is_empty() && case.needs_effect() {
+        let needs_faults = changes.is_empty() || (wants_faults && case.has_faults());
+        if budget > 0 && all.is_empty() && needs_faults && case.needs_effect() {
             good.violation =
                 Some(no_effect("none of the selected faults applies to the program's requests"));
             return Err(Failure::without_faults(&good, 2));
@@ -142,6 +147,7 @@ impl<'a, C: Subject> Plan<'a, C> {
             expected,
             names: good.history.iter().map(Entry::kind_name).collect(),
             good,
+            planned: schedules.len(),
             schedules,
             budget,
             is_shard: false,
@@ -163,7 +169,8 @@ impl<'a, C: Subject> Plan<'a, C> {
         self.schedules.iter().map(ToString::to_string).collect()
     }
 
-    /// Keeps only the schedules for whose index `keep` returns `true`, for example to select a shard.
+    /// Keeps only the schedules for whose index `keep` returns `true`, for example to select a shard. If none
+    /// is left, the search fails.
     pub fn retain(&mut self, mut keep: impl FnMut(usize) -> bool) {
         let (mut indices, first) = (0.., self.schedules.first().cloned());
         let count = self.schedules.len();
@@ -330,7 +337,7 @@ impl<'a, C: Subject> Plan<'a, C> {
     /// Like [`Plan::coverage`], but also applies the final check of [`Plan::search`].
     ///
     /// # Errors
-    /// Returns an error if no fault had an effect.
+    /// Returns an error if `runs` is empty, or if no fault had an effect.
     pub fn conclude(&self, runs: impl IntoIterator<Item = Passed>) -> Result<Coverage, Failure> {
         if let Some(flaw) = self.flaws.first() {
             return Err(flaw.0.to_failure());
@@ -342,6 +349,17 @@ impl<'a, C: Subject> Plan<'a, C> {
 
     pub(super) fn find_no_effect(&self, coverage: &Coverage, number: usize) -> Option<Failure> {
         let runs = coverage.summary.single + coverage.summary.pairs;
+        if self.is_shard && self.schedules.is_empty() {
+            let all = counted(self.planned, "schedule");
+            return Some(Failure::of_host(format!(
+                "nothing was tested: this shard is empty, because the test has only {all}; use fewer shards"
+            )));
+        }
+        if runs == 0 && !self.schedules.is_empty() {
+            return Some(Failure::of_host(
+                "nothing was tested: no schedule was executed".to_owned(),
+            ));
+        }
         let has_only_changes = runs == coverage.changes.executed;
         // A shard may get only the fields that have no effect.
         let has_changed = has_only_changes && (self.is_shard || coverage.changes.has_effect());
@@ -351,7 +369,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         }
         let mut failure = Failure::without_faults(&self.good, number);
         failure.0.violation =
-            no_effect(&format!("no {noun} had an effect in {}", crate::text::counted(runs, "run")));
+            no_effect(&format!("no {noun} had an effect in {}", counted(runs, "run")));
         failure
             .0
             .violation

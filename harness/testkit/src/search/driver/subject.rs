@@ -53,6 +53,12 @@ pub trait Subject: Sync {
     ) {
     }
 
+    /// Returns whether the test injects faults, and does not only change specs.
+    #[doc(hidden)]
+    fn has_faults(&self) -> bool {
+        true
+    }
+
     /// Returns whether a fault is possible.
     #[doc(hidden)]
     fn allows(&self, fault: Fault) -> bool;

@@ -56,6 +56,14 @@ impl RunResult {
         hash.digest()
     }
 
+    /// Returns the faults that were injected and changed nothing.
+    pub(crate) fn idle_faults(&self) -> impl Iterator<Item = Injection> {
+        let idle = self.history.iter().filter(|entry| !entry.has_effect);
+        idle.filter_map(|entry| {
+            Some(Injection { fault: entry.fault?, moment: entry.moment.clone() })
+        })
+    }
+
     /// Adds what only the report of the simulator has. The director has returned this result and something else.
     pub(crate) fn complete<T>(report: Report<(RunResult, T)>) -> (RunResult, T) {
         let (mut run, other) = report.result;

@@ -50,6 +50,9 @@ pub(crate) struct FailedRun {
     /// Whether this is the replay of an accepted finding. It still fails, so it has no `reason`.
     #[serde(skip)]
     pub is_accepted_replay: bool,
+    /// Whether this is a replay that passed, but without one of its faults. There is no finding to accept then.
+    #[serde(skip)]
+    pub is_incomplete_replay: bool,
     /// The warnings about the run without faults.
     pub doubts: Vec<String>,
     /// The name of the test, for the command that replays the run.
@@ -224,7 +227,7 @@ impl Failure {
     }
 
     pub(crate) fn can_be_accepted(&self) -> bool {
-        !self.0.schedule.0.is_empty() && self.check() != HOST
+        !self.0.schedule.0.is_empty() && self.check() != HOST && !self.0.is_incomplete_replay
     }
 
     /// Formats the report with a custom replay command and custom wording for the remedies.
@@ -253,7 +256,7 @@ impl Failure {
             return text;
         } else if schedule.0.is_empty() {
             let _ = writeln!(text, "\nno fault was injected");
-        } else {
+        } else if !self.0.is_incomplete_replay {
             let faults = schedule.change().is_none().then(|| counted(schedule.0.len(), "fault"));
             let heading = if faults.is_some() { "minimal schedule" } else { "change" };
             // A replay counts only the baseline's two runs.

@@ -142,7 +142,9 @@ impl Failure {
         let leads = [lead, lead.and_then(|it| violation.object_symptoms.get(it))];
         differences.sort_by_key(|it| !leads.contains(&Some(it)));
         match self.schedule() {
-            schedule if schedule.is_empty() => self.title().to_owned(),
+            schedule if schedule.is_empty() || self.0.is_incomplete_replay => {
+                self.title().to_owned()
+            }
             schedule if self.check() == HOST => {
                 format!("{}, after {schedule}", self.title())
             }

@@ -18,7 +18,7 @@ pub struct Settings {
     pub faults: Vec<Fault>,
     /// Whether the user has named the faults. They are then injected also where a correct program may not cope.
     pub has_chosen_faults: bool,
-    /// Whether a replay fails if none of its faults is injected. Otherwise it warns.
+    /// Unused.
     pub replay_needs_fault: bool,
     /// The time without changes after which a run counts as settled.
     pub quiet_time: Duration,
