@@ -1,10 +1,9 @@
-//! A simulated Kubernetes cluster.
+//! The simulated Kubernetes cluster of an operator test.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anatomy_cluster::Etcd;
 pub(crate) use anatomy_cluster::internal::CONTROL_PLANE;
 use anatomy_cluster::internal::{self as layout, APISERVER_PORT, node_name, start};
 use harness_containers::control_plane::{Binary, Role, SECURE_PORT, Server, storage};
@@ -23,50 +22,24 @@ use crate::search::GATEWAY;
 /// The time in which real programs have to become ready.
 const READY_MAX: Duration = Duration::from_secs(120);
 
-/// Configuration for a simulated cluster.
-///
-/// ```
-/// use anatomy::{ClusterConfig, Exit};
-/// use tokio::io::{AsyncReadExt, AsyncWriteExt};
-///
-/// let report = ClusterConfig::new().machine("desk").run(1, |cluster| async move {
-///     let server = cluster.apiserver();
-///     let program = cluster.world().start("desk", "program", move |env| async move {
-///         let (mut stream, mut answer) = (env.connect(server).await.unwrap(), String::new());
-///         stream.write_all(b"GET /api/v1/namespaces HTTP/1.0\r\n\r\n").await.unwrap();
-///         stream.read_to_string(&mut answer).await.unwrap();
-///         assert!(answer.contains("kube-system"));
-///         Ok(())
-///     });
-///     program.exited().await
-/// });
-/// assert_eq!(report.result, Exit::Returned(Ok(())));
-/// ```
+/// The configuration of a cluster. By default, one machine runs etcd, the apiserver (Kubernetes 1.35), the controllers
+/// and the scheduler. There are no nodes, so pods stay pending.
 #[derive(Clone, Debug, Default)]
-pub struct ClusterConfig {
+pub(crate) struct ClusterConfig {
     nodes: u8,
     machines: Vec<String>,
     is_bare: bool,
     lacks_controllers: bool,
-    pub(crate) container_rules: Vec<Rule>,
+    pub container_rules: Vec<Rule>,
     allows_signals: bool,
-    pub(crate) date: Option<WallTime>,
+    pub date: Option<WallTime>,
     /// What the kubelets start as programs.
-    pub(crate) images: Option<Images>,
-    pub(crate) real: RealParts,
-    /// Members on their own machines, instead of one on the control plane.
-    pub(crate) etcd: Option<Etcd>,
+    pub images: Option<Images>,
+    pub real: RealParts,
 }
 
 impl ClusterConfig {
-    /// Creates the default configuration: one machine that runs etcd, the apiserver (Kubernetes 1.35), the
-    /// controllers and the scheduler. There are no nodes, so pods stay pending.
-    pub fn new() -> Self {
-        ClusterConfig::default()
-    }
-
     /// Sets the number of nodes. Their pods become ready without running any containers.
-    #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Self {
         self.nodes = nodes;
         self
@@ -74,40 +47,34 @@ impl ClusterConfig {
 
     /// Disables service account admission, the default StorageClass, and the `kube-root-ca.crt` ConfigMap in each
     /// namespace.
-    #[must_use]
     pub fn bare(mut self) -> Self {
         self.is_bare = true;
         self
     }
 
     /// Disables the built-in controllers, to test a program that replaces them.
-    #[must_use]
     pub fn without_controllers(mut self) -> Self {
         self.lacks_controllers = true;
         self
     }
 
     /// Returns whether it lacks no part of a real cluster.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         !self.is_bare && !self.lacks_controllers
     }
 
     /// See [`Config::allow_signals`].
-    pub(crate) fn allow_signals(self, allows_signals: bool) -> Self {
+    pub fn allow_signals(self, allows_signals: bool) -> Self {
         ClusterConfig { allows_signals, ..self }
     }
 
-    /// Adds a machine for your own programs.
-    #[must_use]
+    /// Adds a machine.
     pub fn machine(mut self, name: impl Into<String>) -> Self {
         self.machines.push(name.into());
         self
     }
 
     /// Starts the cluster in a new simulation, and calls `director` once it is ready.
-    ///
-    /// # Panics
-    /// Panics if `director` panics.
     pub fn run<T, F>(
         &self,
         seed: u64,
@@ -118,14 +85,19 @@ impl ClusterConfig {
         F: Future<Output = T>,
     {
         let director = |cluster: Cluster| {
-            print_panics(cluster.world);
+            cluster.world.on_panic(|it| {
+                eprintln!(
+                    "{} on {} panicked at {:?}: {}",
+                    it.process, it.machine, it.at, it.message
+                )
+            });
             director(cluster)
         };
         self.run_then(seed, director, |report| report)
     }
 
     /// See [`harness_sim::run_then`].
-    pub(crate) fn run_then<T, F: Future<Output = T>, R: Send>(
+    pub fn run_then<T, F: Future<Output = T>, R: Send>(
         &self,
         seed: u64,
         director: impl FnOnce(Cluster) -> F + Send + 'static,
@@ -138,7 +110,6 @@ impl ClusterConfig {
         };
         let machines = [MachineSpec::new(CONTROL_PLANE)].into_iter().chain((1..=nodes).map(node));
         let machines = machines.chain(self.machines.iter().map(MachineSpec::new));
-        let machines = machines.chain(self.etcd.iter().flat_map(Etcd::machines));
         let config = self.date.into_iter().fold(Config::new(seed), Config::epoch);
         let config = machines.fold(config, Config::machine);
         let config = if self.allows_signals { config.allow_signals() } else { config };
@@ -150,7 +121,7 @@ impl ClusterConfig {
 
 /// A handle to a running cluster. Clones refer to the same cluster.
 #[derive(Clone)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     world: World,
     description: Arc<Description>,
     /// The program of every apiserver.
@@ -163,16 +134,9 @@ pub struct Cluster {
     pods: Result<Option<Arc<Pods>>, String>,
 }
 
-// The description and the program never change, so a panic cannot leave them inconsistent.
-impl std::panic::UnwindSafe for Cluster {}
-impl std::panic::RefUnwindSafe for Cluster {}
-
 impl Cluster {
     async fn start(world: World, config: &ClusterConfig) -> Self {
-        if let Some(etcd) = &config.etcd {
-            (0..etcd.hosts().len()).for_each(|index| _ = etcd.start_member(world, index));
-        }
-        let mut description = layout::describe(world, config.nodes, config.etcd.as_ref());
+        let mut description = layout::describe(world, config.nodes, None);
         let address = description.address;
         let parts = &config.real;
         description.has_scheduler &= parts.scheduler.is_none() && !parts.tests_scheduler;
@@ -251,12 +215,12 @@ impl Cluster {
     }
 
     /// Returns why one of its real programs cannot go on.
-    pub(crate) fn failure(&self) -> Option<String> {
+    pub fn failure(&self) -> Option<String> {
         self.real.as_ref()?.failure.get().cloned()
     }
 
     /// Returns why another run with these real programs can differ.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    pub fn doubt(&self) -> Option<String> {
         self.real.as_ref()?.doubt.get().cloned()
     }
 
@@ -271,12 +235,12 @@ impl Cluster {
     }
 
     /// Returns its containers, if it has images. An error is the reason why the cluster cannot run.
-    pub(crate) fn pods(&self) -> Result<Option<Arc<Pods>>, String> {
+    pub fn pods(&self) -> Result<Option<Arc<Pods>>, String> {
         self.failure().map_or_else(|| self.pods.clone(), Err)
     }
 
     /// Returns the machines of its nodes.
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = String> + use<> {
+    pub fn nodes(&self) -> impl Iterator<Item = String> + use<> {
         (1..=self.description.nodes).map(node_name)
     }
 
@@ -286,12 +250,12 @@ impl Cluster {
     }
 
     /// Returns the address of each etcd member.
-    pub(crate) fn etcd_endpoints(&self) -> Vec<SocketAddr> {
+    fn etcd_endpoints(&self) -> Vec<SocketAddr> {
         self.description.apiserver.etcd.clone()
     }
 
     /// Returns a client of etcd for the test's own use.
-    pub(crate) fn etcd_client(&self, env: &Env, name: &str) -> etcd::Client {
+    pub fn etcd_client(&self, env: &Env, name: &str) -> etcd::Client {
         let config = etcd::Config {
             endpoints: self.etcd_endpoints(),
             generation: etcd::Generation::Grpc105,
@@ -308,7 +272,7 @@ impl Cluster {
     }
 
     /// Starts another apiserver and returns its address when it is ready.
-    pub(crate) async fn add_apiserver(&self, machine: &str) -> SocketAddr {
+    pub async fn add_apiserver(&self, machine: &str) -> SocketAddr {
         self.start_apiserver(machine);
         let server = SocketAddr::new(self.world.ip(machine), APISERVER_PORT);
         self.wait_until_ready(server, self.description.has_controllers).await;
@@ -316,7 +280,7 @@ impl Cluster {
     }
 
     /// Switches a node off. Returns the function that starts it again; `None` if there is no such running node.
-    pub(crate) fn stop_node(&self, name: &str) -> Option<impl FnOnce() + Send + use<>> {
+    pub fn stop_node(&self, name: &str) -> Option<impl FnOnce() + Send + use<>> {
         let (world, name) = (self.world, name.to_owned());
         let number = (1..=self.description.nodes)
             .find(|it| node_name(*it) == name && world.has_power(&name))?;
@@ -359,28 +323,4 @@ fn kubelet(
         }
         _ => description.kubelet_program(number),
     }
-}
-
-/// Runs a simulation without a cluster until `director` returns.
-///
-/// A panic in a process is printed and crashes only that process. Use [`sim()`](crate::sim()) if it
-/// should fail the test.
-///
-/// # Panics
-/// Panics if `director` or a task started with [`World::spawn`] panics.
-pub fn run<T, F>(config: Config, director: impl FnOnce(World) -> F + Send + 'static) -> Report<T>
-where
-    T: Send + 'static,
-    F: Future<Output = T>,
-{
-    harness_sim::run(config, |world| {
-        print_panics(world);
-        director(world)
-    })
-}
-
-fn print_panics(world: World) {
-    world.on_panic(|it| {
-        eprintln!("{} on {} panicked at {:?}: {}", it.process, it.machine, it.at, it.message)
-    });
 }

@@ -31,7 +31,6 @@ const CONTROLLERS: [(&str, &[&str]); 11] = [
 ];
 
 /// The real programs that a test has been given.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Kubernetes {
     /// The three programs of a folder.

@@ -29,23 +29,25 @@
 //! | an operator that uses another `kube` version | [`operator_with`] |
 //! | an unmodified binary in any language | [`executable()`] |
 //! | a binary in the pods that its manifests deploy | [`deployed()`] |
-//! | etcd clients, and HTTP or gRPC services | [`programs`] |
 //!
-//! [`ClusterConfig`], [`run()`] and [`World`] are the lower-level interface to the simulator.
+//! For services that are not operators, `sim().search` finds failing schedules.
+//!
+//! # Stability
+//!
+//! The public API is what the manual shows, with the types in its signatures: [`sim()`], `operator`,
+//! [`operator_with`], [`executable()`], [`deployed()`], `scenario`, [`Manifests`], [`ClientSettings`], [`HttpService`]
+//! and [`http`]. `CHANGELOG.md` has the upgrade step for each breaking change to these. Other items, including all
+//! that are hidden from this documentation, can change in any release.
 
 mod cluster;
 mod deployed;
 mod executable;
-mod former_paths;
 #[doc(hidden)]
 pub mod internal;
-#[cfg(feature = "kube")]
-mod kube_client;
 mod kubernetes;
 mod operator;
 mod or_panic;
 mod pods;
-mod program;
 mod real_plane;
 #[cfg(feature = "scenarios")]
 mod scenario;
@@ -55,39 +57,21 @@ mod text;
 
 /// The types used with [`sim()`], re-exported from `anatomy-cluster`.
 pub use anatomy_cluster as sim;
-#[cfg(feature = "tonic")]
-pub use anatomy_cluster::channel;
-pub use anatomy_cluster::{Connector, Etcd, Socket, connect, listen, sim, zone};
-/// The messages and clients of etcd's gRPC API.
-pub use anatomy_proto as proto;
-pub use cluster::{Cluster, ClusterConfig, run};
+pub use anatomy_cluster::{Digest, Env, Etcd, sim, zone};
 pub use deployed::{Image, deployed};
 pub use executable::{Executable, StandIn, executable};
-#[doc(hidden)]
-pub use former_paths::*;
-pub use harness_env::tasks::Executor;
-pub use harness_env::{
-    Disk, Env, File, Host, Identity, Listener, Preemption, Rng, Stream, Task, Tasks, WallTime,
-};
-pub use harness_sim::{
-    ComponentState, Config, Digest, Event, EventSink, Exit, Fault, FaultId, FaultReport,
-    LeftoverSocket, Link, MachineSpec, Process, ProgressSink, Report, Side, StateChange, Step,
-    StepDescription, World,
-};
+pub use harness_env::WallTime;
 /// Request and response types for stubs and webhooks.
 pub use http;
 /// Body types for stubs and webhooks (`Bytes`), and for [`HttpService`] (`Body`, `Incoming`).
 pub use hyper::body;
 #[cfg(feature = "kube")]
-pub use kube_client::kube_client;
-#[cfg(feature = "kube")]
 pub use operator::operator;
 pub use operator::{Connections, Manifests, Objects, Operator, OperatorTest, operator_with};
-pub use program::{ProgramTest, Programs, Servers, programs};
 #[cfg(feature = "scenarios")]
 pub use scenario::{ScenarioOutcome, ScenarioTest, Severity, scenario};
 pub use search::{
     ChangeCoverage, Coverage, Failure, FieldResult, Findings, Outcome, Passed, Plan, Remedy,
-    ServiceGap, Subject, Summary, Test,
+    ServiceGap, Summary,
 };
 pub use service::{ClientSettings, HttpService};

@@ -50,7 +50,7 @@ fn measure_as(label: &str, name: &'static str, test: OperatorTest) {
         maps.create(&Default::default(), &from_value(parent).expect("a ConfigMap")).await.map(drop)
     });
     let start = cpu_seconds();
-    let summary = test.try_test().expect("the operator is correct");
+    let summary = test.run().expect("the operator is correct");
     let schedules = summary.single + summary.pairs;
     let rate = schedules as f64 * 60.0 / (cpu_seconds() - start);
     println!("{label:<18} {schedules:>4} schedules  {rate:>6.0} for each CPU minute");

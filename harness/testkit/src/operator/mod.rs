@@ -20,9 +20,11 @@ mod state;
 
 use std::sync::Arc;
 
+pub use crate::search::OperatorTest;
 use crate::search::{Fault, Outcome, test};
 pub use checks::GENERAL;
-pub use run::builder::OperatorTest;
+pub(crate) use run::expected::Expected;
+pub(crate) use run::subject::Completion;
 pub use setup::case::Operator;
 pub(crate) use setup::case::UserCheck;
 pub use setup::connections::Connections;

@@ -1,4 +1,4 @@
-//! Searches for fault schedules that break a program.
+//! Searches for fault schedules that break an operator.
 //!
 //! Baseline runs give the end state that every other run has to reach, and the moments at which a fault can be
 //! injected. Each later run injects one fault at one moment, the most promising first, and after that random pairs.
@@ -18,24 +18,19 @@ mod report;
 pub(crate) mod run;
 
 pub(crate) use driver::builder::test;
-pub use driver::builder::{Outcome, Test};
+pub use driver::builder::{OperatorTest, Outcome};
 pub use driver::confirmation::{Confirmation, ConfirmationResult};
 pub use driver::plan::Plan;
 pub(crate) use driver::plan::{DETERMINISM, EFFECTS};
 pub use driver::rounds::{Rounds, Task, Tried};
-pub use driver::subject::Subject;
-pub(crate) use driver::subject::{Chooser, Completion};
 pub(crate) use planning::order::steps;
 pub use record::change_coverage::{ChangeCoverage, FieldResult};
-pub use record::history::Entry;
-pub(crate) use record::history::{ApiRequest, Effect, History, Kind, Request, Sender};
-pub(crate) use record::injection::one_word;
-pub use record::injection::{Fault, Injection, Moment, Schedule};
+pub(crate) use record::history::{ApiRequest, Effect, Entry, History, Kind, Request, Sender};
+pub(crate) use record::injection::{Fault, Injection, Moment, Schedule, one_word};
 pub(crate) use record::output::{OutputLine, ProgramExit};
 pub(crate) use record::result::RunResult;
 pub use record::service_gaps::ServiceGap;
 pub(crate) use record::service_gaps::ServiceGaps;
-pub(crate) use record::trace::{Line, Role, Trace};
 pub use record::violation::Remedy;
 pub(crate) use record::violation::{Basis, Damage, HOST, Violation};
 pub use report::coverage::{Coverage, Passed, Summary};
@@ -45,7 +40,7 @@ pub use report::findings::Findings;
 pub(crate) use report::log_line::{Level, LogLine};
 pub(crate) use run::any_http::Http;
 pub(crate) use run::injector::{DOWNTIME, GATEWAY, Injector, SECOND_CONTROL_PLANE};
-pub(crate) use run::protocol::{Body, Described, Exchange, Message, Part, Protocol, full};
+pub(crate) use run::protocol::{Body, Described, Exchange, Message, Protocol, full};
 pub(crate) use run::replicas::{Launcher, Replicas, Signal};
-pub(crate) use run::settings::Settings;
+pub(crate) use run::settings::{QUIET_TIME, Settings};
 pub(crate) use run::user::run_to_end;

@@ -72,13 +72,13 @@ fn three_shards() -> OperatorTest {
 }
 
 #[test]
-fn replay_fails_unless_each_of_its_faults_has_an_effect() {
-    let real = "kill@PATCH configmaps/default/users";
+fn replay_fails_unless_each_fault_is_injected_and_one_has_an_effect() {
+    let real = "kill@PATCH configmaps/default/users-0";
     let absent = "kill@POST secrets/default/a";
     let never = "was not injected: no request or event matched it";
     let part = "only a part of the schedule was tested";
     // This operator has no webhooks.
-    let idle = "webhook-outage@PATCH configmaps/default/users";
+    let idle = "webhook-outage@PATCH configmaps/default/users-0";
     for (schedule, title) in [
         (absent.to_owned(), format!("nothing was tested: `{absent}` {never}")),
         (format!("{real}#99"), format!("nothing was tested: `{real}#99` {never}")),

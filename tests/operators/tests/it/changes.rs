@@ -201,11 +201,10 @@ fn fault_during_the_upgrade_finds_a_migration_without_a_retry() {
 
 #[test]
 fn supplied_value_that_cannot_be_tested_fails_the_test() {
-    for test in [
-        titles(Habit::Correct).field_values(".spec.title", [3]),
-        titles(Habit::WritesInvalid).field_values(".spec.title", ["News"]),
-    ] {
-        let failure = test.schedules(1).run().unwrap_err();
+    let invalid = titles(Habit::Correct).field_values(".spec.title", [3]).run();
+    let broken = titles(Habit::WritesInvalid).field_values(".spec.title", ["News"]);
+    let broken = broken.try_replay("set-field@Site/home .spec.title").unwrap();
+    for failure in [invalid.unwrap_err(), broken.unwrap_err()] {
         assert_eq!(failure.check(), "effects");
         assert!(failure.title().starts_with("a value supplied for .spec.title"), "{failure}");
     }

@@ -153,19 +153,6 @@ fn first_sim_run_equals_later_and_parallel_runs() {
     });
 }
 
-#[test]
-fn first_programs_run_equals_later_and_parallel_runs() {
-    assert_runs_are_equal(|| {
-        let test = anatomy::programs()
-            .program("operator", |env, to| shards::run(anatomy::kube_client(&env, to.apiserver())))
-            .workload(|env, to| workload(anatomy::kube_client(&env, to.apiserver())))
-            .check("the workload has finished", |env, to| async move {
-                crate::maps(anatomy::kube_client(&env, to.apiserver())).get("hash").await.map(drop)
-            });
-        test.schedules(0).try_test().expect("no violation").digest.to_string()
-    });
-}
-
 /// The apiserver calls the webhook over TLS.
 #[test]
 fn first_operator_run_equals_later_and_parallel_runs() {
@@ -181,6 +168,6 @@ fn first_operator_run_equals_later_and_parallel_runs() {
                 create_database(client.clone(), 1).await?;
                 workload(client).await
             });
-        test.schedules(0).try_test().expect("no violation").digest.to_string()
+        test.schedules(0).run().expect("no violation").digest.to_string()
     });
 }

@@ -17,7 +17,7 @@ fn digests(seeds: u64) -> Vec<String> {
     let digest = |seed| {
         let test = anatomy::operator(shards::run)
             .workload(|client| create_parent(client, "shards", json!({ "shards": "3" })));
-        let summary = test.seed(seed).schedules(0).try_test();
+        let summary = test.seed(seed).schedules(0).run();
         format!("{LINE}{seed} {}", summary.expect("no violation").digest)
     };
     (0..seeds).map(digest).collect()

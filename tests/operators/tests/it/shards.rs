@@ -26,8 +26,8 @@ fn shards_exist_despite_every_fault() {
 
 #[test]
 fn operator_that_is_ready_too_early_loses_shards_when_killed() {
-    let result = with_three_shards(anatomy::operator(shards::run_faulty)).try_test();
-    let report = result.expect_err("the operator is faulty");
+    let result = with_three_shards(anatomy::operator(shards::run_faulty)).run();
+    let report = result.expect_err("the operator is faulty").to_string();
     println!("{report}");
     assert!(report.contains("killed after PATCH configmaps/default/users\n"), "{report}");
     assert!(report.contains("configmaps/default/users-0 is missing"), "{report}");

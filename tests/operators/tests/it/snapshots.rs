@@ -13,7 +13,7 @@ fn test() -> OperatorTest {
 
 #[test]
 fn another_random_name_after_a_fault_is_accepted() {
-    let summary = test().faults(["server-error", "kill"]).try_test().expect("one copy exists");
+    let summary = test().faults(["server-error", "kill"]).run().expect("one copy exists");
     assert_eq!(summary.random, ["configmaps/default/users-*"]);
     assert!(summary.requests["PATCH configmaps/default/users"]);
     assert!(
@@ -24,6 +24,7 @@ fn another_random_name_after_a_fault_is_accepted() {
 
 #[test]
 fn second_object_with_a_random_name_is_found() {
-    let report = test().faults(["second-replica"]).try_test().expect_err("both replicas copy");
+    let report =
+        test().faults(["second-replica"]).run().expect_err("both replicas copy").to_string();
     assert!(report.contains("configmaps/default/users-* (2) should not exist"), "{report}");
 }

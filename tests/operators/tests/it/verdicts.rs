@@ -129,6 +129,8 @@ fn own_resource_that_stays_unready_fails_unless_a_pod_is_only_simulated() {
         (failure.check(), failure.details()),
         ("health", &["a.io/ts/t: Ready=False".to_owned()][..])
     );
+    let replayed = reports("False", 1, "{}").try_replay("server-error@PATCH ts/t");
+    assert_eq!(replayed.expect("a schedule").expect_err("it is never ready").check(), "health");
     reports("False", 1, "{}").skip_check("health").test();
     let pod = b"{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: c}]}}";
     reports("False", 1, "{}")

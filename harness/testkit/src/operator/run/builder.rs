@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::StandIn;
 use crate::operator::checks::GENERAL;
-use crate::operator::setup::case::{Operator, Step, UserCheck};
+use crate::operator::setup::case::{Step, UserCheck};
 use crate::operator::setup::connections::{Connections, program};
 use crate::operator::setup::installer::runs_operator;
 use crate::operator::setup::manifests::Manifests;
@@ -19,11 +19,8 @@ use crate::operator::setup::outside::Outside;
 use crate::operator::state::mirror::ObjectCheck;
 use crate::operator::state::objects::Objects;
 use crate::or_panic::OrPanic;
-use crate::search::{Outcome, Test};
+use crate::search::{OperatorTest, Outcome};
 use crate::service::ClientSettings;
-
-/// An operator test. Run it with [`Test::test`].
-pub type OperatorTest = Test<Operator>;
 
 fn object_check<R: Outcome>(check: impl Fn(&Objects) -> R + Send + Sync + 'static) -> ObjectCheck {
     Arc::new(move |objects| Ok(check(objects).into_result()?))

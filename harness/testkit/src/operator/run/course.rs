@@ -11,6 +11,7 @@ use crate::operator::change::installation;
 use crate::operator::change::oracle::Oracle;
 use crate::operator::compare::end_state::EndState;
 use crate::operator::setup::case::Step;
+use crate::search::QUIET_TIME;
 use crate::search::Violation;
 
 /// How long a user waits for pods that make no progress.
@@ -62,8 +63,7 @@ impl Course {
             director.tick().await?;
             let (now, last) = (director.stage.world.now(), director.rest.last());
             let is_over = now >= (last.max(start) + patience).min(start + timeout * TIMEOUTS_MAX);
-            let is_steady =
-                now >= start + director.settings.quiet_time && director.rest.is_quiet(now);
+            let is_steady = now >= start + QUIET_TIME && director.rest.is_quiet(now);
             let version = (last, director.stage.history.lock().outside_writes);
             if !is_over && (!is_steady || judged.replace(version) == Some(version)) {
                 continue;

@@ -19,7 +19,9 @@ use crate::operator::setup::connections::program;
 use crate::operator::setup::manifests::Manifests;
 use crate::operator::setup::{installer, readiness, workloads};
 use crate::pods::Pods;
-use crate::search::{Basis, DOWNTIME, Fault, GATEWAY, HOST, Remedy, Settings, Violation};
+use crate::search::{
+    Basis, DOWNTIME, Fault, GATEWAY, HOST, QUIET_TIME, Remedy, Settings, Violation,
+};
 
 /// The time that the program has to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -71,7 +73,7 @@ impl Director<'_> {
 
     /// Returns the time that the program has. A requeue after exactly the time limit is still in time.
     pub fn limit(&self) -> Duration {
-        self.settings.timeout + 2 * self.settings.quiet_time
+        self.settings.timeout + 2 * QUIET_TIME
     }
 
     pub fn snapshot(&self) -> EndState {
@@ -106,7 +108,7 @@ impl Director<'_> {
             while (number > 0 || matches!(step, Step::Upgrade)) && !self.is_step_due(Some(step)) {
                 self.tick().await?;
             }
-            let is_calm = self.now() >= self.calm_since() + self.settings.quiet_time;
+            let is_calm = self.now() >= self.calm_since() + QUIET_TIME;
             if case.last_deletion() == Some(number) && is_calm && self.rest.is_quiet(self.now()) {
                 self.before_deletion = Some(self.snapshot());
             }
@@ -207,11 +209,11 @@ impl Director<'_> {
     /// Whether a user takes the next step. Users wait until nothing changes, but know nothing of faults.
     fn is_step_due(&self, step: Option<&Step>) -> bool {
         let waited = self.now() - self.start;
-        let is_quiet = waited >= self.settings.quiet_time && self.rest.is_quiet(self.now());
+        let is_quiet = waited >= QUIET_TIME && self.rest.is_quiet(self.now());
         // Even an old version that starts late has to do its work, or the run would be a fresh installation.
         if matches!(step, Some(Step::Upgrade)) {
             let calm = self.now().saturating_sub(self.calm_since());
-            return calm >= self.limit() || (is_quiet && calm >= self.settings.quiet_time);
+            return calm >= self.limit() || (is_quiet && calm >= QUIET_TIME);
         }
         if self.now() < self.calm_since() + self.limit() && step.is_some_and(|it| self.is_early(it))
         {
@@ -261,8 +263,7 @@ impl Director<'_> {
 
     /// Watches the first run until nothing has changed for the time limit, so that it includes a late requeue.
     pub async fn observe(&mut self) -> Result<Observed, Violation> {
-        let (quiet, limit, has_rest) =
-            (self.settings.quiet_time, self.limit(), self.stage.case.has(rest::NAME));
+        let (quiet, limit, has_rest) = (QUIET_TIME, self.limit(), self.stage.case.has(rest::NAME));
         let (mut passed, mut failure, mut judged, mut lively) =
             (Vec::new(), None, None, self.start);
         loop {
@@ -325,11 +326,7 @@ impl Director<'_> {
         let mut states: Vec<_> = passed.into_iter().map(|(_, state)| state).collect();
         states.drain(1..(states.len() - 1).max(1));
         self.end = states.last().cloned();
-        Some(Observed {
-            states,
-            at: last_change + self.settings.quiet_time,
-            span: last_change - self.start,
-        })
+        Some(Observed { states, at: last_change + QUIET_TIME, span: last_change - self.start })
     }
 
     /// Waits until the cluster is at rest in an expected state and passes the checks. If `is_strict` is false,
@@ -344,7 +341,7 @@ impl Director<'_> {
         // A state that is reached in time needs a quiet time to show that it lasts.
         if !self.rest.is_quiet(self.now())
             && expected.nearest(&self.snapshot()).1.is_empty()
-            && self.wait_for(expected, limit + self.settings.quiet_time + TICK, compares).await?
+            && self.wait_for(expected, limit + QUIET_TIME + TICK, compares).await?
         {
             return Ok(());
         }
@@ -393,7 +390,7 @@ impl Director<'_> {
             found.details.push(format!("the operator repairs this within {minutes} min"));
             found.remedies = vec![Remedy::Timeout(Duration::from_secs(minutes * 60))];
         } else if found.basis == Basis::Value && self.restart() {
-            let limit = expected.span + 2 * self.settings.quiet_time;
+            let limit = expected.span + 2 * QUIET_TIME;
             if matches!(self.wait_for(expected, limit, compares).await, Ok(true)) {
                 found.basis = Basis::Repaired;
             }
@@ -416,7 +413,7 @@ impl Director<'_> {
             self.tick().await?;
             let now = self.now();
             let is_quiet = self.rest.is_quiet(now) || !self.stage.case.has(rest::NAME);
-            let is_due = now >= expected.at.max(self.calm_since() + self.settings.quiet_time);
+            let is_due = now >= expected.at.max(self.calm_since() + QUIET_TIME);
             let calls = self.stage.history.lock().outside_writes;
             if !is_quiet
                 || !is_due

@@ -17,11 +17,11 @@ use crate::operator::compare::inputs::Inputs;
 use crate::operator::compare::tolerance::Tolerance;
 use crate::operator::setup::definitions::Definitions;
 use crate::operator::state::fields::Rewritten;
-use crate::search::FailedRun;
+use crate::search::{FailedRun, Failure};
 
 /// What the runs without faults have shown.
 #[derive(Clone, Default, Deserialize, Serialize)]
-pub struct Expected {
+pub(crate) struct Expected {
     /// The states in which a run may end.
     pub(crate) states: Vec<EndState>,
     /// The time at which the first run has reached one of them. Until then, moments of faults can occur.
@@ -49,7 +49,7 @@ pub struct Expected {
     pub(crate) permissions: Vec<Permission>,
     /// Whether the runs need tokio's driver of signals, which makes them slower.
     pub(crate) waits_for_signals: bool,
-    /// The same for [`Operator::before_deletion`](crate::Operator::before_deletion).
+    /// The same for [`Operator::before_deletion`](crate::operator::Operator::before_deletion).
     #[serde(serialize_with = "write_shared", deserialize_with = "read_shared")]
     pub(crate) before_deletion: Option<Arc<Expected>>,
 }
@@ -82,6 +82,11 @@ fn read_shared<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Arc<Expected
 }
 
 impl Expected {
+    /// Returns the baseline's findings after which a search can go on.
+    pub(crate) fn failures(&self) -> Vec<Failure> {
+        self.flaws.iter().map(FailedRun::to_failure).collect()
+    }
+
     /// Returns the tolerance that also knows what varies in the objects which the workload deletes. A run that ends
     /// before the deletion is compared with the whole one, so both have to leave out the same fields.
     pub(crate) fn tolerance_of_writes(&self) -> Tolerance {

@@ -8,20 +8,20 @@
 //! [`changes`] judges each [`spec_change`], and the [`upgrade`] step with its [`hooks`], by [`trials`]: runs that follow
 //! a [`course`]. [`rollouts`] lets these runs converge without nodes. [`hook_needs`] finds hooks that Helm starts too early.
 
-pub(crate) mod builder;
+mod builder;
 mod changes;
 mod controls;
 mod course;
 mod director;
 mod excuses;
-mod expected;
+pub(crate) mod expected;
 mod hook_needs;
 mod hooks;
 mod rollouts;
 mod single_run;
 mod spec_change;
 mod stage;
-mod subject;
+pub(crate) mod subject;
 mod trials;
 mod upgrade;
 mod writes;

@@ -18,8 +18,11 @@ use crate::operator::compare::steady_state::Rest;
 use crate::operator::setup::case::Operator;
 use crate::pods::PROXY;
 use crate::search::{
-    Chooser, Entry, Fault, HOST, RunResult, SECOND_CONTROL_PLANE, Schedule, Settings, Violation,
+    Entry, Fault, HOST, QUIET_TIME, RunResult, SECOND_CONTROL_PLANE, Schedule, Settings, Violation,
 };
+
+/// Returns the schedule of a run that has installed its manifests.
+pub(crate) type Chooser = Box<dyn FnOnce() -> Schedule + Send>;
 
 /// Executes a run.
 pub(crate) fn run(
@@ -112,7 +115,7 @@ async fn direct(
     expected: &Expected,
     purpose: Purpose,
 ) -> (RunResult, Evidence) {
-    let rest = Rest::new(settings.quiet_time, expected.tolerance.clone());
+    let rest = Rest::new(QUIET_TIME, expected.tolerance.clone());
     let (start, steps) = (Duration::ZERO, Vec::new());
     let mut director = Director {
         stage,

@@ -13,6 +13,7 @@ use mini_etcd::client::{self, Generation};
 use serde_json::Value;
 use tokio::sync::RwLockReadGuard;
 
+use super::single_run::Chooser;
 use crate::cluster::{CONTROL_PLANE, Cluster};
 use crate::operator::inject::interference::OtherClients;
 use crate::operator::inject::protocol::{Kubernetes, Users};
@@ -28,8 +29,8 @@ use crate::operator::state::names::machine;
 use crate::pods::{APISERVER_PORT, Pods};
 use crate::search::run::gateway::{self, Client, Route};
 use crate::search::{
-    Chooser, Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas,
-    SECOND_CONTROL_PLANE, Violation, run_to_end,
+    Fault, GATEWAY, HOST, History, Http, Injector, Protocol, Replicas, SECOND_CONTROL_PLANE,
+    Violation, run_to_end,
 };
 use crate::service::{ClientSettings, HttpService, Stamp};
 

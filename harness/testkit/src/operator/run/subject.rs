@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::changes;
+use super::controls;
 use super::expected::Expected;
-use super::{controls, single_run};
+use super::single_run::{self, Chooser};
 use crate::operator::checks::doubts::{self, Doubt};
 use crate::operator::checks::evidence::{
     Baseline, BaselineRun, Evidence, Finished, Purpose, Timing,
@@ -18,9 +19,12 @@ use crate::operator::setup::definitions::Definitions;
 use crate::operator::setup::workloads;
 use crate::operator::state::fields::Rewritten;
 use crate::search::{
-    ChangeCoverage, Chooser, Completion, Coverage, Entry, FailedRun, Failure, Fault, HOST,
-    Injection, RunResult, Schedule, Settings, Subject, Violation,
+    ChangeCoverage, Coverage, Entry, Failure, Fault, HOST, Injection, RunResult, Schedule,
+    Settings, Violation,
 };
+
+/// Finishes a run that has installed its manifests, and returns the result of a schedule.
+pub(crate) type Completion<'a> = Box<dyn FnOnce(&Settings, &Schedule) -> RunResult + 'a>;
 
 impl Operator {
     /// Says in the violation of [`Operator::before_deletion`] where its workload ends.
@@ -230,15 +234,21 @@ impl Operator {
     }
 }
 
-impl Subject for Operator {
-    type Expected = Expected;
-
-    fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
+/// What the search calls.
+impl Operator {
+    /// Executes the baseline runs, against which other runs are judged. Fails with one that violates a check.
+    pub(crate) fn learn(&self, settings: &Settings) -> Result<Expected, Box<RunResult>> {
         self.check_upgrade().map_err(changes::error)?;
         self.learn_with(settings, Definitions::default())
     }
 
-    fn run(&self, settings: &Settings, schedule: &Schedule, expected: &Arc<Expected>) -> RunResult {
+    /// Executes and judges a schedule.
+    pub(crate) fn run(
+        &self,
+        settings: &Settings,
+        schedule: &Schedule,
+        expected: &Arc<Expected>,
+    ) -> RunResult {
         if schedule.change().is_some() {
             return changes::run(self, settings, schedule, expected);
         }
@@ -246,7 +256,9 @@ impl Subject for Operator {
         self.complete(settings, schedule, expected, judged)
     }
 
-    fn install(
+    /// Begins a run, and calls the chooser where the process can fork. `then` is called on the thread of the run. A
+    /// test that cannot fork calls neither.
+    pub(crate) fn install(
         &self,
         settings: &Settings,
         expected: &Arc<Expected>,
@@ -267,11 +279,8 @@ impl Subject for Operator {
         });
     }
 
-    fn has_faults(&self) -> bool {
-        Operator::has_faults(self)
-    }
-
-    fn allows(&self, fault: Fault) -> bool {
+    /// Returns whether a fault is possible.
+    pub(crate) fn allows(&self, fault: Fault) -> bool {
         match fault {
             Fault::SecondReplica if self.hosting.is_deployed() => self
                 .installed
@@ -280,14 +289,14 @@ impl Subject for Operator {
                 .any(|it| it["kind"] == "Deployment" && workloads::surges(it)),
             Fault::SecondReplica => self.replicas == 1,
             Fault::Terminate => self.hosting.is_real(),
-            Fault::LostEtcdLeader | Fault::LostEtcdZone => false,
             Fault::Upgrade => self.old.is_some(),
             _ if fault.is_change() => self.mutates,
             _ => true,
         }
     }
 
-    fn faults(&self, settings: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
+    /// Returns the faults that fit each entry of a history.
+    pub(crate) fn faults(&self, settings: &Settings, history: &[Entry]) -> Vec<Vec<Fault>> {
         let (nodes, has_webhooks, is_chosen) =
             (self.nodes, self.has_webhooks(), settings.has_chosen_faults);
         // The old version is not under test.
@@ -299,11 +308,16 @@ impl Subject for Operator {
         offers
     }
 
-    fn changes(&self, expected: &Expected) -> Result<(Vec<Injection>, ChangeCoverage), String> {
+    /// Returns the spec changes and the upgrade that run before any fault, and their coverage so far.
+    pub(crate) fn changes(
+        &self,
+        expected: &Expected,
+    ) -> Result<(Vec<Injection>, ChangeCoverage), String> {
         changes::list(self, expected)
     }
 
-    fn describe(&self, expected: &Expected, coverage: &mut Coverage) {
+    /// Adds what is not compared, and what else the baseline runs have shown.
+    pub(crate) fn describe(&self, expected: &Expected, coverage: &mut Coverage) {
         coverage.summary.random = expected.tolerance.describe_random();
         coverage.unused_permissions =
             expected.permissions.iter().map(|it| it.name.clone()).collect();
@@ -312,16 +326,14 @@ impl Subject for Operator {
         coverage.values = earlier.flat_map(|it| it.tolerance.values.clone()).collect();
     }
 
-    fn flaws(&self, expected: &Expected) -> Vec<Failure> {
-        expected.flaws.iter().map(FailedRun::to_failure).collect()
-    }
-
-    fn doubts(&self, expected: &Expected) -> Vec<String> {
+    /// Returns the signs that the operator does not do its work even without faults.
+    pub(crate) fn doubts(&self, expected: &Expected) -> Vec<String> {
         let doubts = expected.doubts.iter().map(|doubt| doubt.text.clone());
         super::hook_needs::find_unmet(self).into_iter().chain(doubts).collect()
     }
 
-    fn identity(&self) -> String {
+    /// Returns what tells this test from another one of the same operator, for the cache.
+    pub(crate) fn identity(&self) -> String {
         let steps = self.workload.iter().map(|step| match step {
             Step::Upgrade => ("upgrade", self.first_manifests()),
             Step::Function(_) => ("function", &[][..]),
@@ -348,19 +360,13 @@ impl Subject for Operator {
         .to_string()
     }
 
-    fn has_exact_digest(&self) -> bool {
+    /// Returns whether two runs of a schedule must have the same packets.
+    pub(crate) fn has_exact_digest(&self) -> bool {
         !self.hosting.is_real()
     }
 
-    fn keeps_files(&self) -> bool {
+    /// Returns whether a run can see the files that an earlier one has written.
+    pub(crate) fn keeps_files(&self) -> bool {
         self.hosting.is_real() && !self.hosting.is_deployed()
-    }
-
-    fn can_skip_checks(&self) -> bool {
-        true
-    }
-
-    fn has_check(&self, name: &str) -> bool {
-        self.has(name)
     }
 }

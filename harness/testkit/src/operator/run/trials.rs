@@ -27,7 +27,7 @@ use crate::operator::setup::api::Api;
 use crate::operator::setup::case::{Operator, Step};
 use crate::operator::setup::connections::program;
 use crate::operator::setup::installer::{self, is_same_object};
-use crate::search::{HOST, RunResult, Schedule, Settings, Violation};
+use crate::search::{HOST, QUIET_TIME, RunResult, Schedule, Settings, Violation};
 
 /// The number of fresh installations that a test keeps.
 const STORED_MAX: usize = 128;
@@ -241,8 +241,7 @@ impl<'a> Trials<'a> {
         let history = &run.history[..run.history.partition_point(|it| it.at <= time)];
         let last_change = evidence.changes.iter().map(|it| it.at).rfind(|at| *at < time);
         // Heartbeats continue in a steady state.
-        let steady_since =
-            last_change.unwrap_or_default().min(time.saturating_sub(self.settings.quiet_time));
+        let steady_since = last_change.unwrap_or_default().min(time.saturating_sub(QUIET_TIME));
         let tolerance = &before_cleanup(self.case, self.expected).tolerance;
         Installation {
             state: state.clone(),

@@ -49,7 +49,13 @@ impl Connections {
     #[cfg(feature = "kube")]
     pub fn kube_client(&self) -> kube::Client {
         let Connections { env, apiserver, namespace, settings, stamp, .. } = self;
-        crate::kube_client::kube_client_with(env, *apiserver, namespace, settings, stamp.clone())
+        anatomy_cluster::internal::kube_client_with(
+            env,
+            *apiserver,
+            namespace,
+            settings,
+            stamp.clone(),
+        )
     }
 
     /// Returns a connection to an external system's stub, without timeouts or retries.
@@ -65,7 +71,7 @@ impl Connections {
         )
     }
 
-    /// Returns an external system's address, for a client that takes a [`Connector`](crate::Connector).
+    /// Returns an external system's address, for a client that takes a [`Connector`](anatomy_cluster::Connector).
     ///
     /// # Panics
     /// Panics if the test has no external system with this name.

@@ -63,7 +63,7 @@ impl Definitions {
             {
                 return Arc::default();
             }
-            let mut config = ClusterConfig::new().without_controllers();
+            let mut config = ClusterConfig::default().without_controllers();
             config.date = cluster.date;
             Arc::new(
                 config

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::cache::{self, Cache};
-use super::plan::no_effect;
-use super::subject::Subject;
+use super::plan::{EFFECTS, no_effect};
+use crate::operator::{Expected, Operator};
 use crate::search::record::injection::{Injection, Schedule};
 use crate::search::record::result::RunResult;
-use crate::search::record::violation::HOST;
+use crate::search::record::violation::{HOST, Violation};
 use crate::search::report::accepted::AcceptedFindings;
 use crate::search::report::accepted_file::Accepted;
 use crate::search::report::coverage::describe_gaps;
@@ -22,8 +22,8 @@ use crate::search::run::settings::Settings;
 pub(super) const FILES: &str = "a file that one run leaves outside TMPDIR can affect the next";
 
 /// What a run with faults is compared with.
-pub(super) struct Baseline<C: Subject> {
-    pub expected: Arc<C::Expected>,
+pub(super) struct Baseline {
+    pub expected: Arc<Expected>,
     /// The run without faults, as a schedule without any executes it.
     pub good: RunResult,
     pub cache: Option<Cache>,
@@ -40,17 +40,17 @@ struct Learned<E> {
 }
 
 /// Returns what is equal in two runs of a schedule.
-pub(super) fn fingerprint(case: &impl Subject, run: &RunResult) -> String {
+pub(super) fn fingerprint(case: &Operator, run: &RunResult) -> String {
     if case.has_exact_digest() { run.digest.to_string() } else { format!("{:016x}", run.steps()) }
 }
 
-pub(super) fn to_text<C: Subject>(case: &C, expected: &C::Expected, good: &RunResult) -> String {
+pub(super) fn to_text(case: &Operator, expected: &Expected, good: &RunResult) -> String {
     let learned = Learned { format: cache::FORMAT, fingerprint: fingerprint(case, good), expected };
     serde_json::to_string(&learned).expect("all keys are strings")
 }
 
 /// Names the likely cause of a failing run without faults after one that has passed.
-fn blame_files(case: &impl Subject, run: &mut RunResult) {
+fn blame_files(case: &Operator, run: &mut RunResult) {
     if let Some(violation) =
         run.violation.as_mut().filter(|it| case.keeps_files() && it.check != HOST)
     {
@@ -59,7 +59,7 @@ fn blame_files(case: &impl Subject, run: &mut RunResult) {
     }
 }
 
-fn learn<C: Subject>(case: &C, settings: &Settings) -> Result<Arc<C::Expected>, Failure> {
+fn learn(case: &Operator, settings: &Settings) -> Result<Arc<Expected>, Failure> {
     case.learn(settings).map(Arc::new).map_err(|run| Failure::without_faults(&run, 1))
 }
 
@@ -67,15 +67,15 @@ pub(super) fn check_time(settings: &Settings) -> Result<(), Failure> {
     settings.check_time().map_err(|run| Failure::without_faults(&run, 0))
 }
 
-impl<C: Subject> Baseline<C> {
+impl Baseline {
     /// `given` is the text of the process that has started this worker, whose run need not be equal to its own.
-    pub fn new(case: &C, settings: &Settings, given: Option<&str>) -> Result<Self, Failure> {
+    pub fn new(case: &Operator, settings: &Settings, given: Option<&str>) -> Result<Self, Failure> {
         let cache = if given.is_some() { Ok(None) } else { Cache::open(case, settings) };
         let cache = cache.map_err(Failure::of_host)?;
         let stored =
             cache.as_ref().map(Cache::learned).transpose().map_err(Failure::of_host)?.flatten();
         let mut notes = Vec::new();
-        match given.or(stored.as_deref()).map(serde_json::from_str::<Learned<C::Expected>>) {
+        match given.or(stored.as_deref()).map(serde_json::from_str::<Learned<Expected>>) {
             Some(Ok(learned)) if learned.format == cache::FORMAT => {
                 let expected = Arc::new(learned.expected);
                 let good = case.run(settings, &Schedule::default(), &expected);
@@ -107,8 +107,8 @@ impl<C: Subject> Baseline<C> {
 }
 
 /// Runs the program with these faults, without a plan. With a cache, a run that passes takes two runs.
-pub(super) fn replay<C: Subject>(
-    case: &C,
+pub(super) fn replay(
+    case: &Operator,
     settings: &Settings,
     schedule: &Schedule,
 ) -> Result<Findings, Failure> {
@@ -122,7 +122,7 @@ pub(super) fn replay<C: Subject>(
     notes.extend(
         is_reused.then(|| format!("reused the cached baseline; {}", cache::limit(settings))),
     );
-    let (mut warnings, mut flaws) = (case.doubts(&expected), case.flaws(&expected));
+    let (mut warnings, mut flaws) = (case.doubts(&expected), expected.failures());
     if let Some(mut flaw) = flaws.pop_if(|_| schedule.0.is_empty()) {
         flaw.0.doubts = warnings;
         return Ok(Findings { notes, ..flaw.into() });
@@ -130,7 +130,7 @@ pub(super) fn replay<C: Subject>(
     warnings.extend(flaws.iter().map(|it| it.title().to_owned()));
     let mut run = case.run(settings, schedule, &expected);
     notes.extend(describe_gaps(&run.gaps, true));
-    let untested = find_untested(&run, schedule).filter(|_| case.needs_effect());
+    let untested = find_untested(&run, schedule).filter(|_| case.has(EFFECTS));
     let mut failure = if run.violation.is_some() {
         if schedule.0.is_empty() {
             blame_files(case, &mut run);
@@ -171,7 +171,7 @@ pub(super) fn replay<C: Subject>(
     } else {
         let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
-        let replay_warnings: String = missed.chain([run.tally.describe()]).collect();
+        let replay_warnings: String = missed.collect();
         let timeline = Some(
             timeline::describe(&run)
                 + &run.changes.describe(true)
@@ -207,11 +207,14 @@ fn find_untested(run: &RunResult, schedule: &Schedule) -> Option<Violation> {
         violation.details.extend(run.changes.describe(true).lines().map(str::to_owned));
         return Some(violation);
     }
-    let idle = run.idle_faults().map(|injection| format!("`{injection}` had no effect"));
+    // One fault of a pair can hide the other's effect, as when an outage refuses the write that would conflict.
+    let has_effect = run.history.iter().any(|entry| entry.has_effect);
+    let idle = run.idle_faults().filter(|_| !has_effect);
+    let idle = idle.map(|injection| format!("`{injection}` had no effect"));
     let reasons = Vec::from_iter(run.missed.iter().map(not_injected).chain(idle));
     let (first, others) = reasons.split_first()?;
     let mut violation = no_effect(first);
-    if reasons.len() < schedule.0.len() {
+    if has_effect {
         violation.title = format!("only a part of the schedule was tested: {first}");
     }
     violation.details.extend_from_slice(others);
@@ -225,10 +228,10 @@ fn find_untested(run: &RunResult, schedule: &Schedule) -> Option<Violation> {
 
 /// Executes a failing schedule again, to see whether it repeats, and whether the program repairs it late or after a
 /// restart.
-pub(super) fn confirm<C: Subject>(
-    case: &C,
+pub(super) fn confirm(
+    case: &Operator,
     settings: &Settings,
-    expected: &Arc<C::Expected>,
+    expected: &Arc<Expected>,
     good: &RunResult,
     mut failure: Failure,
 ) -> Failure {

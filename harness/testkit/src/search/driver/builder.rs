@@ -1,4 +1,4 @@
-//! The part of a test that its users see: settings, and what it prints.
+//! The search settings of an operator test, and the methods that run it and print its result.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::baseline;
 use super::plan::Plan;
 use super::rounds::Rounds;
-use super::subject::Subject;
-use crate::ClusterConfig;
+use crate::cluster::ClusterConfig;
+use crate::operator::Operator;
 use crate::or_panic::OrPanic;
 use crate::search::record::injection::{Fault, Schedule};
 use crate::search::report::accepted::AcceptedFindings;
@@ -50,24 +50,23 @@ impl<E: Display + Send + 'static> Outcome for Result<(), E> {
     }
 }
 
-/// A builder for a fault search, which repeats a run under different fault schedules. Run it with [`Test::test`].
+/// A builder for an operator test, which repeats a run under different fault schedules. Run it with [`OperatorTest::test`].
 #[must_use = "call test()"]
-pub struct Test<C> {
-    pub(crate) case: C,
+pub struct OperatorTest {
+    pub(crate) case: Operator,
     pub(crate) settings: Settings,
     schedules: Option<usize>,
 }
 
 /// Creates a test that injects these faults.
-pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
+pub(crate) fn test(case: Operator, faults: Vec<Fault>) -> OperatorTest {
     let settings = Settings {
         seed: 1,
         faults,
         has_chosen_faults: false,
         replay_needs_fault: false,
-        quiet_time: Duration::from_secs(30),
         timeout: Duration::from_secs(900),
-        cluster: ClusterConfig::new(),
+        cluster: ClusterConfig::default(),
         name: std::thread::current().name().unwrap_or_default().to_owned(),
         accepted_file: ACCEPTED_FILE.into(),
         keeps_going: false,
@@ -81,17 +80,17 @@ pub(crate) fn test<C: Subject>(case: C, faults: Vec<Fault>) -> Test<C> {
         is_patient: false,
         favours_late_watches: false,
     };
-    Test { case, settings, schedules: None }
+    OperatorTest { case, settings, schedules: None }
 }
 
-impl<C: Subject> Test<C> {
+impl OperatorTest {
     /// Sets the random seed, which also determines network delays. Default: 1.
     pub fn seed(mut self, seed: u64) -> Self {
         self.settings.seed = seed;
         self
     }
 
-    /// Injects only these kinds of faults. Default: for operators, all except `dropped-connections`,
+    /// Injects only these kinds of faults. Default: all except `dropped-connections`,
     /// `changed-child` and `lagging-watch`.
     ///
     /// `dropped-connections` drops the program's connections without a reset, like a router that has lost its
@@ -106,7 +105,7 @@ impl<C: Subject> Test<C> {
         self.try_faults(names).or_panic()
     }
 
-    /// Like [`Test::faults`], but returns an error instead of panicking.
+    /// Like [`OperatorTest::faults`], but returns an error instead of panicking.
     ///
     /// # Errors
     /// Returns an error if a fault is unknown or this test cannot inject it.
@@ -128,7 +127,7 @@ impl<C: Subject> Test<C> {
         self.try_with_faults(names).or_panic()
     }
 
-    /// Like [`Test::with_faults`], but returns an error instead of panicking.
+    /// Like [`OperatorTest::with_faults`], but returns an error instead of panicking.
     ///
     /// # Errors
     /// Returns an error if a fault is unknown or this test cannot inject it.
@@ -150,7 +149,7 @@ impl<C: Subject> Test<C> {
         self.try_without_faults(names).or_panic()
     }
 
-    /// Like [`Test::without_faults`], but returns an error instead of panicking.
+    /// Like [`OperatorTest::without_faults`], but returns an error instead of panicking.
     ///
     /// # Errors
     /// Returns an error if a fault is unknown.
@@ -171,10 +170,6 @@ impl<C: Subject> Test<C> {
     ) -> Result<Vec<Fault>, String> {
         let parse = |name: &str| match name.trim().parse()? {
             fault if self.case.allows(fault) && !Fault::is_change(fault) => Ok(fault),
-            fault if Fault::ETCD.contains(&fault) => Err(format!(
-                "this test cannot inject {:?}: call `programs().etcd(…)` first, with two or more zones for a zone loss",
-                fault.name()
-            )),
             fault => Err(format!("this test cannot inject {:?}", fault.name())),
         };
         names.into_iter().map(parse).collect()
@@ -187,8 +182,7 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Disables service account admission, the default StorageClass and the root certificate ConfigMap. See
-    /// [`ClusterConfig::bare`].
+    /// Disables service account admission, the default StorageClass and the root certificate ConfigMap.
     pub fn bare_cluster(mut self) -> Self {
         self.settings.cluster = self.settings.cluster.bare();
         self
@@ -197,7 +191,7 @@ impl<C: Subject> Test<C> {
     /// Sets the maximum number of schedules.
     ///
     /// Defaults to the `ANATOMY_SCHEDULES` environment variable if it is set. Otherwise the default is 500, or
-    /// 100,000 with [`Test::max_time`].
+    /// 100,000 with [`OperatorTest::max_time`].
     pub fn schedules(mut self, schedules: usize) -> Self {
         self.schedules = Some(schedules);
         self
@@ -218,7 +212,7 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Like [`Test::keep_going`], but adds new findings to the accepted findings file instead of failing.
+    /// Like [`OperatorTest::keep_going`], but adds new findings to the accepted findings file instead of failing.
     ///
     /// Entries that no longer occur are removed. A replay adds only its own finding.
     pub fn accept(mut self) -> Self {
@@ -247,7 +241,7 @@ impl<C: Subject> Test<C> {
         self
     }
 
-    /// Includes the end state of the baseline or the replayed run in an operator test's result.
+    /// Includes the end state of the baseline or the replayed run in the result.
     pub fn show_state(mut self) -> Self {
         self.settings.shows_state = true;
         self
@@ -267,7 +261,7 @@ impl<C: Subject> Test<C> {
         self.settings.accepts |= is_set("accept");
         self.settings.keeps_going |= self.settings.accepts || is_set("keep-going");
         self.settings.shows_state |= is_set("show-state");
-        let mut findings = match std::env::var(SCHEDULE) {
+        let findings = match std::env::var(SCHEDULE) {
             Ok(text) => {
                 let findings =
                     self.replayed(&text).map_err(|error| format!("{SCHEDULE}: {error}")).or_panic();
@@ -276,13 +270,10 @@ impl<C: Subject> Test<C> {
             }
             Err(_) => self.findings(),
         };
-        let passed = findings.coverage.as_mut().filter(|_| findings.new.is_empty());
-        let tally = passed.map(|it| std::mem::take(&mut it.tally)).unwrap_or_default();
         let text = if is_set("verbose") { format!("{findings:#}") } else { findings.to_string() };
         assert!(findings.new.is_empty(), "{text}");
         print!("{text}");
         // A test that passes hides the output of `print!`.
-        let _ = write!(std::io::stderr(), "{}", tally.describe());
         for gone in &findings.gone {
             let _ = writeln!(
                 std::io::stderr(),
@@ -291,7 +282,7 @@ impl<C: Subject> Test<C> {
         }
     }
 
-    /// Runs the test silently, and returns everything that [`Test::test`] would print.
+    /// Runs the test silently, and returns everything that [`OperatorTest::test`] would print.
     pub fn findings(self) -> Findings {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         self.plan().map_or_else(Findings::from, |plan| {
@@ -306,7 +297,7 @@ impl<C: Subject> Test<C> {
     /// failure report.
     ///
     /// # Panics
-    /// Panics if `schedule` is invalid, if the run fails a check, or if a fault is not injected or has no effect.
+    /// Panics if `schedule` is invalid, if the run fails a check, if a fault is not injected, or if none has an effect.
     #[track_caller]
     pub fn replay(self, schedule: &str) {
         let findings = self.replayed(schedule).or_panic();
@@ -317,7 +308,7 @@ impl<C: Subject> Test<C> {
         let _ = write!(std::io::stderr(), "{}", findings.replay_warnings);
     }
 
-    /// Like [`Test::replay`], but returns the passing run's timeline or the failure.
+    /// Like [`OperatorTest::replay`], but returns the passing run's timeline or the failure.
     ///
     /// # Errors
     /// Returns an error if `schedule` is invalid.
@@ -326,7 +317,7 @@ impl<C: Subject> Test<C> {
         Ok(timeline.ok_or_else(|| new.remove(0)))
     }
 
-    /// As [`Test::try_replay`], with the warnings and the end state.
+    /// As [`OperatorTest::try_replay`], with the warnings and the end state.
     #[doc(hidden)]
     pub fn replayed(&self, schedule: &str) -> Result<Findings, String> {
         let schedule: Schedule = schedule.parse()?;
@@ -339,14 +330,6 @@ impl<C: Subject> Test<C> {
         AcceptedFindings::read(&self.settings).map(drop)
     }
 
-    /// Like [`Test::run`], but returns the failure as text.
-    ///
-    /// # Errors
-    /// Returns the report for the first run that fails a check.
-    pub fn try_test(self) -> Result<Summary, String> {
-        self.run().map_err(|failure| failure.to_string())
-    }
-
     /// Runs the test without printing anything.
     ///
     /// # Errors
@@ -355,7 +338,7 @@ impl<C: Subject> Test<C> {
         self.coverage().map(|coverage| coverage.summary)
     }
 
-    /// Like [`Test::run`], but returns the full coverage statistics.
+    /// Like [`OperatorTest::run`], but returns the full coverage statistics.
     ///
     /// # Errors
     /// Returns the first run that fails a check.
@@ -370,13 +353,13 @@ impl<C: Subject> Test<C> {
     ///
     /// # Panics
     /// Panics if `ANATOMY_SCHEDULES` is not a number.
-    pub fn plan(&self) -> Result<Plan<'_, C>, Failure> {
+    pub fn plan(&self) -> Result<Plan<'_>, Failure> {
         self.plan_after(None)
     }
 
-    /// As [`Test::plan`], with the text of [`Plan::learned`] in place of most runs without faults.
+    /// As [`OperatorTest::plan`], with the text of [`Plan::learned`] in place of most runs without faults.
     #[doc(hidden)]
-    pub fn plan_after(&self, learned: Option<&str>) -> Result<Plan<'_, C>, Failure> {
+    pub fn plan_after(&self, learned: Option<&str>) -> Result<Plan<'_>, Failure> {
         let budget = self.schedules.unwrap_or_else(|| match std::env::var(BUDGET) {
             Ok(text) => {
                 text.parse().unwrap_or_else(|_| panic!("{BUDGET}: {text:?} is not a number"))

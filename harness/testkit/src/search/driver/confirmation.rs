@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::builder::Test;
-use super::subject::Subject;
+use super::builder::OperatorTest;
 use crate::search::record::history::Entry;
 use crate::search::record::injection::{Injection, Moment, Schedule};
 use crate::search::record::result::RunResult;
@@ -19,24 +18,27 @@ use crate::search::report::timeline;
 use crate::text::without_random;
 
 /// The result of a replay on the real control plane.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize)]
 pub struct Confirmation {
+    /// The verdict.
     pub result: ConfirmationResult,
+    /// The verdict and its reason, in one line.
     pub text: String,
 }
 
 /// Whether the real control plane has the finding.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConfirmationResult {
+    /// Both control planes have it.
     Confirmed,
+    /// The faults were injected, and the control planes have no finding in common.
     NotConfirmed,
+    /// The real control plane did not get the faults, which refutes nothing.
     NotInjected,
 }
 
-impl<C: Subject> Test<C> {
+impl OperatorTest {
     /// Replays a schedule in `model`, and then in this test, which has the real control plane. The findings are those
     /// of this test. There is no confirmation if either cannot run.
     ///
@@ -45,7 +47,7 @@ impl<C: Subject> Test<C> {
     #[doc(hidden)]
     pub fn confirm(
         &self,
-        model: &Test<C>,
+        model: &OperatorTest,
         schedule: &str,
     ) -> Result<(Findings, Option<Confirmation>), String> {
         let schedule: Schedule = schedule.parse()?;

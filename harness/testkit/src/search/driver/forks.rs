@@ -16,12 +16,11 @@ use serde::de::DeserializeOwned;
 
 use super::plan::Plan;
 use super::rounds::{Task, Tried};
-use super::subject::Subject;
 
 /// A task with the end of its time, counted from the start of the plan.
 type Question = (Task, Option<Duration>);
 
-impl<C: Subject> Plan<'_, C> {
+impl Plan<'_> {
     /// Returns [`Plan::try_task`] with a server for each of `jobs`. They know the witnesses of the test so far.
     ///
     /// What the functions of the test change in a fork is lost. A process with further threads gets no servers.

@@ -1,8 +1,9 @@
 //! Decides which runs to execute, and executes them in threads, forks or workers.
 //!
-//! [`builder`] is the public API, and [`subject`] is what a kind of test implements. A [`plan`] starts from the
-//! [`baseline`], which the [`cache`] can keep. [`rounds`] executes its schedules, in [`forks`] where possible, and adds
-//! faults on the error paths that they reveal. [`confirmation`] replays a finding on the real control plane.
+//! [`builder`] is the public API. A [`plan`] starts from the [`baseline`], which the [`cache`] can keep. [`rounds`]
+//! executes its schedules, in [`forks`] where possible, and adds faults on the error paths that they reveal.
+//! [`confirmation`] replays a finding on the real control plane. The runs themselves are methods of
+//! [`Operator`](crate::operator::Operator).
 //!
 //! This code runs outside the simulation, so it may use threads, files and the real clock.
 

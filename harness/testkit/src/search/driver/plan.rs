@@ -9,7 +9,7 @@ use harness_env::Rng;
 use super::baseline::{self, Baseline, FILES};
 use super::cache::Cache;
 use super::rounds::{Rounds, Task, Tried};
-use super::subject::{Completion, Subject};
+use crate::operator::{Completion, Expected, Operator};
 use crate::search::planning::order;
 use crate::search::record::history::Entry;
 use crate::search::record::injection::{Fault, Injection, Schedule};
@@ -30,12 +30,12 @@ pub(super) const FIRST_RUN: usize = 3;
 
 /// The schedules that a test will run.
 ///
-/// [`Test::plan`](crate::Test::plan) builds the same plan in every process, so you can split the runs across
+/// [`OperatorTest::plan`](crate::OperatorTest::plan) builds the same plan in every process, so you can split the runs across
 /// processes.
-pub struct Plan<'a, C: Subject> {
-    pub(super) case: &'a C,
+pub struct Plan<'a> {
+    pub(super) case: &'a Operator,
     pub(super) settings: &'a Settings,
-    pub(super) expected: Arc<C::Expected>,
+    pub(super) expected: Arc<Expected>,
     /// The run without faults, and the names of its requests.
     pub(super) good: RunResult,
     names: BTreeSet<String>,
@@ -60,10 +60,10 @@ pub struct Plan<'a, C: Subject> {
     pub(super) start: Instant,
 }
 
-impl<'a, C: Subject> Plan<'a, C> {
+impl<'a> Plan<'a> {
     /// `learned` is the text of [`Plan::learned`] in another process.
     pub(crate) fn new(
-        case: &'a C,
+        case: &'a Operator,
         settings: &'a Settings,
         budget: usize,
         learned: Option<&str>,
@@ -75,7 +75,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         let timed = settings.within(settings.max_time.filter(|_| learned.is_none()));
         let Baseline { expected, mut good, cache, is_reused, notes } =
             Baseline::new(case, &timed, learned)?;
-        let flaws = case.flaws(&expected);
+        let flaws = expected.failures();
         if let Some(flaw) = flaws.first().filter(|_| !settings.keeps_going) {
             let doubts = case.doubts(&expected);
             return Err(Failure(Box::new(FailedRun { doubts, ..*flaw.0.clone() })));
@@ -86,8 +86,8 @@ impl<'a, C: Subject> Plan<'a, C> {
             let mut again = case.run(settings, &Schedule::default(), &expected);
             if baseline::fingerprint(case, &good) != baseline::fingerprint(case, &again) {
                 let violation = non_deterministic(&good, &again);
-                if case.has_exact_digest() && case.has_check(DETERMINISM) {
-                    again.violation = Some(violation.skippable(case.can_skip_checks()));
+                if case.has_exact_digest() && case.has(DETERMINISM) {
+                    again.violation = Some(violation.skippable(true));
                     return Err(Failure::without_faults(&again, 2));
                 }
                 let files = if case.keeps_files() { format!("; {FILES}") } else { String::new() };
@@ -118,7 +118,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         let rest = budget - schedules.len();
         schedules.extend(order::pairs(&all, &mut Rng::from_key(settings.seed), rest));
         let needs_faults = changes.is_empty() || (wants_faults && case.has_faults());
-        if budget > 0 && all.is_empty() && needs_faults && case.needs_effect() {
+        if budget > 0 && all.is_empty() && needs_faults && case.has(EFFECTS) {
             good.violation =
                 Some(no_effect("none of the selected faults applies to the program's requests"));
             return Err(Failure::without_faults(&good, 2));
@@ -163,7 +163,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         })
     }
 
-    /// Returns the schedules in priority order, in the format that [`Test::replay`](crate::Test::replay) accepts.
+    /// Returns the schedules in priority order, in the format that [`OperatorTest::replay`](crate::OperatorTest::replay) accepts.
     /// [`Plan::search`] derives more schedules from their results.
     pub fn schedules(&self) -> Vec<String> {
         self.schedules.iter().map(ToString::to_string).collect()
@@ -364,7 +364,7 @@ impl<'a, C: Subject> Plan<'a, C> {
         // A shard may get only the fields that have no effect.
         let has_changed = has_only_changes && (self.is_shard || coverage.changes.has_effect());
         let noun = if has_only_changes { "spec change" } else { "fault" };
-        if runs == 0 || !coverage.faults.is_empty() || has_changed || !self.case.needs_effect() {
+        if runs == 0 || !coverage.faults.is_empty() || has_changed || !self.case.has(EFFECTS) {
             return None;
         }
         let mut failure = Failure::without_faults(&self.good, number);

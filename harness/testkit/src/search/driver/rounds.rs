@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::cache;
 use super::plan::{FIRST_RUN, Plan};
-use super::subject::Subject;
 use crate::search::planning::opening::{FOLLOW_UPS, OPENING};
 use crate::search::planning::order;
 use crate::search::record::injection::{Injection, Schedule};
@@ -34,7 +33,6 @@ const NAMES_MAX: usize = 3;
 const FAULTS_MAX: usize = 2;
 
 /// A schedule of a round.
-#[doc(hidden)]
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Task {
     pub(super) index: usize,
@@ -44,7 +42,6 @@ pub struct Task {
 }
 
 /// The result of a [`Task`].
-#[doc(hidden)]
 #[derive(Deserialize, Serialize)]
 pub struct Tried {
     pub(super) task: Task,
@@ -56,9 +53,9 @@ pub struct Tried {
 }
 
 /// The state of a search. The caller executes the tasks of each round, and adds their results in any order.
-#[doc(hidden)]
-pub struct Rounds<'a, C: Subject> {
-    plan: &'a Plan<'a, C>,
+pub struct Rounds<'a, C = crate::Operator> {
+    subject: std::marker::PhantomData<C>,
+    plan: &'a Plan<'a>,
     planned: VecDeque<Schedule>,
     follow_ups: VecDeque<Schedule>,
     /// The names of the requests that only runs with faults have, by verb and resource.
@@ -85,9 +82,9 @@ pub struct Rounds<'a, C: Subject> {
     error: Option<String>,
 }
 
-impl<'a, C: Subject> Rounds<'a, C> {
+impl<'a> Rounds<'a> {
     /// Begins a search.
-    pub fn new(plan: &'a Plan<'a, C>) -> Self {
+    pub fn new(plan: &'a Plan<'a>) -> Self {
         let read = plan.cache.as_ref().map(|cache| cache.passed()).transpose();
         let error = read.as_ref().err().cloned();
         let (stored, damaged) = read.ok().flatten().unwrap_or_default();
@@ -97,6 +94,7 @@ impl<'a, C: Subject> Rounds<'a, C> {
             format!("the cache has {}, whose schedules run again", counted(damaged, "damaged line"))
         }));
         Rounds {
+            subject: std::marker::PhantomData,
             plan,
             planned: plan.schedules.iter().cloned().collect(),
             follow_ups: VecDeque::new(),

@@ -29,7 +29,6 @@ fn interval(fault: Fault) -> usize {
         Kill | LostAnswer | StaleCache | SecondReplica | ExpiredWatch | Partition => 3,
         Pause | Conflict | SlowClock | DeletedChild | ReplacedChild | ChangedChild => 4,
         DroppedConnections | GroupOutage | BrokenGroup | ErrorAfterWrite | Terminate => 6,
-        LostEtcdLeader | LostEtcdZone => 3,
         // These precede all faults, and take no turns.
         SetField | ChangeField | RemoveField | RepairField | RevertField | Upgrade => 1,
         ApiserverRestart | ClosedWatch | TooManyRequests | Unavailable | Timeout | Unauthorized

@@ -56,7 +56,7 @@ pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
 /// A request, a watch event, or a write of a user.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// It names its program only at the end of a run that has several.
     pub(crate) moment: Moment,
     /// The same moment in the other form, if its sender is a container.

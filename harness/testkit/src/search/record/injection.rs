@@ -95,7 +95,7 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// [`Fault::ALL`], followed by [`Fault::ETCD`] and the changes.
+            /// [`Fault::ALL`], followed by the changes.
             pub const KNOWN: &[Fault] = &[$(Fault::$fault,)*];
 
             /// Returns the name for schedules.
@@ -132,7 +132,7 @@ macro_rules! faults {
 // A sentence has the placeholders of `Injection::fill`.
 faults! {
     /// The program is killed after a write takes effect, but before it gets the response. It restarts after 1 s.
-    Kill "kill" "{program} is killed {after} {}",
+    Kill "kill" "the program is killed {after} {}",
     /// A write takes effect, but the connection closes before the response arrives.
     LostAnswer "lost-answer" "the response to {} is lost",
     /// Another client changes the object before a write that depends on its version or its finalizers.
@@ -143,20 +143,20 @@ faults! {
     ApiserverRestart "apiserver-restart" or "restart-apiservers"
         "the apiserver restarts {after} {}",
     /// The program cannot reach any server for 2 min, starting with the response to a write.
-    Partition "partition" "{program} is partitioned from all servers for 2 min{from} {}",
+    Partition "partition" "the program is partitioned from all servers for 2 min{from} {}",
     /// The network drops the program's connections without a reset, starting with the response to a write. New
     /// connections work.
     DroppedConnections "dropped-connections" or "drop-connections"
-        "the network drops {program}'s connections without a reset {after} {}",
+        "the network drops the program's connections without a reset {after} {}",
     /// The program is paused for 1 min after a write takes effect.
-    Pause "pause" "{program} is paused for 1 min{from} {}",
+    Pause "pause" "the program is paused for 1 min{from} {}",
     /// A second replica runs for 1 min, as during a rolling update. Skipped if the test has several replicas.
-    SecondReplica "second-replica" "a second replica of {program} runs for 1 min{from} {}",
+    SecondReplica "second-replica" "a second replica of the program runs for 1 min{from} {}",
     /// After the program renews a lease, its machine's clock is 1 min behind for 1 min.
     SlowClock "slow-clock" or "clock-skew"
-        "{program}'s clock is 1 min behind for 1 min{from} {}",
+        "the program's clock is 1 min behind for 1 min{from} {}",
     /// The program cannot renew its lease for 1 min, but all other requests work.
-    ExpiredLease "expired-lease" "{program} cannot renew its lease for 1 min, beginning with {}",
+    ExpiredLease "expired-lease" "the program cannot renew its lease for 1 min, beginning with {}",
     /// The watch connection closes before the event.
     ClosedWatch "closed-watch" "the watch closes before {}",
     /// This and later events arrive 30 s late, so the program sees stale objects.
@@ -166,7 +166,7 @@ faults! {
     /// The apiserver's cache stops at the event for 1 min, and the program restarts after 10 s. It then gets old
     /// objects if it lists with `resourceVersion=0`.
     StaleCache "stale-cache"
-        "the apiserver's cache stops at {} for 1 min, and {program} restarts 10 s later",
+        "the apiserver's cache stops at {} for 1 min, and the program restarts 10 s later",
     /// The request fails with status 429 and `Retry-After`, and has no effect.
     TooManyRequests "too-many-requests" "the server responds to {} with 429 (too many requests)",
     /// The request fails with status 503 and has no effect.
@@ -187,12 +187,12 @@ faults! {
     GroupOutage "group-outage" "all requests to the API group fail for 1 min, beginning with {}",
     // At a request to a group, as in schedules of earlier releases, that group fails.
     /// Discovery lists an aggregated API that fails until the end of the run. Only if the program lists all groups.
-    BrokenGroup "broken-group" "an API group that {program} does not use fails permanently, beginning with {}",
+    BrokenGroup "broken-group" "an API group that the program does not use fails permanently, beginning with {}",
     /// Like `kill`, but the program stays down for 5 min while the workload continues.
-    Downtime "downtime" "{program} is down for 5 min{from} {}",
+    Downtime "downtime" "the program is down for 5 min{from} {}",
     /// The program receives `SIGTERM` after a write, and is killed if it is still running 30 s later. Skipped for
     /// Rust functions.
-    Terminate "terminate" "{program} receives SIGTERM {after} {}",
+    Terminate "terminate" "the program receives SIGTERM {after} {}",
     /// Another client deletes a *child*: an object with a controlling owner that the program has written.
     DeletedChild "deleted-child" "another client deletes the object {after} {}",
     /// Another client changes a child's replica count, or one of its data entries or labels.
@@ -209,10 +209,6 @@ faults! {
     WebhookOutage "webhook-outage" "the webhooks are down for 1 min, beginning with {}",
     /// This and later events arrive 6 min late. Kubernetes controllers wait only 5 min to observe their own writes.
     LaggingWatch "lagging-watch" "the watch delivers {} 6 min late",
-    /// The etcd leader loses power for 1 min before a request.
-    LostEtcdLeader "lost-etcd-leader" "the etcd leader loses power for 1 min before {}",
-    /// The etcd members in one zone lose power for 1 min before a request. It is the zone of the program's member.
-    LostEtcdZone "lost-etcd-zone" "the etcd zone that {program} uses loses power for 1 min before {}",
     // These are changes that the user makes. As schedules, they share the budget, the cache and the accepted findings
     // with faults. Their moment is a custom resource and one of its fields.
     /// The user sets a field that was absent.
@@ -230,10 +226,8 @@ faults! {
 }
 
 impl Fault {
-    /// The faults that need [`ProgramTest::etcd`](crate::ProgramTest::etcd).
-    pub const ETCD: [Fault; 2] = [Fault::LostEtcdLeader, Fault::LostEtcdZone];
-    /// All faults of operator tests.
-    pub const ALL: &[Fault] = Self::KNOWN.split_at(Self::ETCD[0] as usize).0;
+    /// The faults, without the changes.
+    pub const ALL: &[Fault] = Self::KNOWN.split_at(Fault::SetField as usize).0;
 
     /// Whether it is a spec change or an upgrade, whose result is compared with a fresh installation.
     pub fn is_change(self) -> bool {
@@ -292,8 +286,7 @@ impl FromStr for Fault {
 
     fn from_str(name: &str) -> Result<Self, String> {
         Fault::KNOWN.iter().copied().find(|fault| fault.names().contains(&name)).ok_or_else(|| {
-            let names: Vec<_> =
-                Fault::KNOWN.iter().filter(|it| !it.is_change()).map(|it| it.name()).collect();
+            let names = Vec::from_iter(Fault::ALL.iter().map(|fault| fault.name()));
             format!("unknown fault {name:?}; the faults are {}", names.join(", "))
         })
     }
@@ -309,22 +302,13 @@ pub struct Injection {
 }
 
 impl Injection {
-    /// Fills in the fault's sentence: `{program}`, `{}` for the moment, and the preposition before the moment, which
+    /// Fills in the fault's sentence: `{}` for the moment, and the preposition before the moment, which
     /// is `{from}` if it follows a duration and `{after}` otherwise.
-    fn fill(&self, program: &str, moment: &str, starts_before: bool) -> String {
+    fn fill(&self, moment: &str, starts_before: bool) -> String {
         let (after, from) =
             if starts_before { ("before", ", starting before") } else { ("after", " after") };
         let sentence = self.fault.sentence().replace("{after}", after).replace("{from}", from);
-        sentence.replace("{program}", program).replace("{}", moment)
-    }
-
-    /// Describes the injection in a sentence that names the affected program.
-    pub fn describe_for(&self, program: &str) -> String {
-        let sentence = self.fill(&format!("`{program}`"), &self.moment.to_string(), false);
-        match self.fault.sentence().contains("{program}") {
-            true => sentence,
-            false => format!("{sentence} (program `{program}`)"),
-        }
+        sentence.replace("{}", moment)
     }
 
     /// Describes the injection in a sentence.
@@ -332,14 +316,14 @@ impl Injection {
         let Some(verb) = self.moment.verb.strip_prefix(USER) else {
             let program: String =
                 self.moment.program.iter().map(|it| format!(" of `{it}`")).collect();
-            return self.fill("the program", &format!("{}{program}", self.moment.bare()), false);
+            return self.fill(&format!("{}{program}", self.moment.bare()), false);
         };
         let write = Moment { verb: verb.to_owned(), ..self.moment.bare() };
         match self.fault {
             Fault::StaleCache => format!(
                 "the apiserver's cache stops after the user's {write}, and the program restarts after the next step"
             ),
-            _ => self.fill("the program", &format!("the user's {write}"), true),
+            _ => self.fill(&format!("the user's {write}"), true),
         }
     }
 }
@@ -444,20 +428,10 @@ mod tests {
         ] {
             assert_eq!(injection(text).describe(), expected);
         }
-        assert_eq!(injection("kill@PUT a").describe_for("p"), "`p` is killed after PUT a");
         for fault in Fault::KNOWN {
-            let text = Injection { fault: *fault, ..injection("kill@PUT a") }.describe_for("p");
-            assert!(
-                text.contains("`p`") && text.contains("PUT a") && !text.contains('{'),
-                "{text}"
-            );
+            let text = Injection { fault: *fault, ..injection("kill@PUT a") }.describe();
+            assert!(text.contains("PUT a") && !text.contains('{'), "{text}");
         }
-    }
-
-    #[test]
-    fn etcd_faults_are_not_operator_faults() {
-        let faults = Fault::KNOWN.iter().copied().filter(|it| !it.is_change());
-        assert_eq!([Fault::ALL, &Fault::ETCD].concat(), Vec::from_iter(faults));
     }
 
     #[test]

@@ -9,6 +9,4 @@ pub(crate) mod injection;
 pub(crate) mod output;
 pub(crate) mod result;
 pub(crate) mod service_gaps;
-pub(crate) mod tally;
-pub(crate) mod trace;
 pub(crate) mod violation;

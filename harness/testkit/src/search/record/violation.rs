@@ -81,7 +81,6 @@ pub(crate) struct Damage {
 
 /// The reason why a run fails.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default)]
 pub(crate) struct Violation {
     /// The name of the check.
     pub check: String,

@@ -21,6 +21,9 @@ use crate::text::{counted, matches, without_random};
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
 const VARIES: &str = "<varies>";
 
+/// Faults that releases up to 0.6.0 had. A file with their entries still opens and keeps them, but they match no run.
+const RETIRED_FAULTS: [&str; 2] = ["lost-etcd-leader", "lost-etcd-zone"];
+
 /// The entries of a file that concern one test.
 pub(crate) struct AcceptedFindings {
     pub path: PathBuf,
@@ -156,15 +159,6 @@ impl Accepted {
         })
     }
 
-    /// Returns whether it names a fault that format 1 does not have.
-    fn names_new_fault(&self) -> bool {
-        let injections = self.faults.iter().chain(&self.replay).flat_map(|it| it.split(", "));
-        let old = || Fault::KNOWN.iter().filter(|it| **it <= Fault::LaggingWatch);
-        injections
-            .filter_map(|it| it.split_once('@'))
-            .any(|(name, _)| !old().flat_map(|it| it.names()).any(|it| matches(name, it)))
-    }
-
     /// Returns the schedule that has shown it.
     pub(crate) fn schedule(&self) -> Option<Schedule> {
         self.replay.as_ref()?.parse().ok()
@@ -197,8 +191,8 @@ impl Accepted {
     }
 }
 
-fn write(entries: &[Accepted]) -> String {
-    accepted_file::write(entries, entries.iter().any(Accepted::names_new_fault))
+fn has_retired_fault(schedule: &str) -> bool {
+    RETIRED_FAULTS.iter().any(|name| schedule.contains(&format!("{name}@")))
 }
 
 fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
@@ -211,11 +205,13 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
             for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
                 let wrong = || located(format!("expected FAULT@MOMENT, found {fault:?}"));
                 let (name, _) = fault.split_once('@').ok_or_else(wrong)?;
-                if !Fault::KNOWN.iter().any(|it| matches(name, it.name())) {
+                let mut names = Fault::KNOWN.iter().map(|it| it.name()).chain(RETIRED_FAULTS);
+                if !names.any(|known| matches(name, known)) {
                     name.parse::<Fault>().map_err(located)?;
                 }
             }
-            entry.replay.as_deref().map(str::parse::<Schedule>).transpose().map_err(located)?;
+            let replay = entry.replay.as_deref().filter(|it| !has_retired_fault(it));
+            replay.map(str::parse::<Schedule>).transpose().map_err(located)?;
         }
         Ok(entries)
     };
@@ -390,7 +386,7 @@ impl AcceptedFindings {
             }
         }
         entries.sort_by(|one, two| one.test.cmp(&two.test));
-        harness_env::real::replace_file(&self.path, write(&entries)).map_err(failed)
+        harness_env::real::replace_file(&self.path, accepted_file::write(&entries)).map_err(failed)
     }
 }
 
@@ -435,18 +431,16 @@ mod tests {
     }
 
     #[test]
-    fn file_keeps_format_1_unless_it_names_a_newer_fault() {
-        for (faults, format) in [
-            ("['kill@PUT a', '*, lagging-watch@*', 'clock-skew@*', '*@PUT a']", 1),
-            ("['remove-field@Db/a .spec.env']", 2),
-            ("['*-field@*']", 2),
-            ("['kill@PUT a, lost-etcd-leader@*']", 2),
-            ("['*']\nreplay = 'upgrade@from old-version'", 2),
+    fn entry_of_a_retired_fault_survives_writing_and_leaves_the_others_usable() {
+        for faults in [
+            "['lost-etcd-leader@POST etcd/*']\nreplay = 'lost-etcd-leader@POST etcd/Range#2'",
+            "['kill@PUT b, lost-etcd-zone@*']\nreplay = 'kill@PUT b, lost-etcd-zone@POST etcd/Put'",
+            "['lost-etcd-*@*']",
         ] {
-            let entries = file(&ENTRY.replace("['kill@PUT *']", faults)).entries;
-            let text = write(&entries);
-            assert!(text.contains(&format!("\nformat = {format}\n")), "{text}");
-            assert_eq!(file(&text).entries, entries);
+            let old =
+                file(&format!("format = 2\n{}{ENTRY}", ENTRY.replace("['kill@PUT *']", faults)));
+            assert_eq!(old.find(&failure("kill@PUT a", &["é is missing"])), Some(1));
+            assert_eq!(file(&accepted_file::write(&old.entries)).entries, old.entries);
         }
     }
 

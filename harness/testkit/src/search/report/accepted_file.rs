@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-/// Format 2 adds variants and the faults that 0.3.0 does not know.
+/// Format 1 is a subset of this one: it has no variants and fewer faults.
 const FORMAT: i64 = 2;
 const HEAD: &str = "\
 # Accepted anatomy findings, which do not fail a test. An entry matches exactly its differences, after its faults.
@@ -123,12 +123,10 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
     Ok(entries)
 }
 
-/// Serializes the entries in the oldest format that can hold them, so that older releases can still read the file.
-pub fn write(entries: &[Accepted], has_new_faults: bool) -> String {
-    let has_variants = entries.windows(2).any(|pair| pair[1].is_variant_of(&pair[0]));
-    let format = if has_variants || has_new_faults { FORMAT } else { 1 };
+/// Returns the text of a file with these entries.
+pub fn write(entries: &[Accepted]) -> String {
     let quoted = |text: &String| toml::Value::from(text.as_str()).to_string();
-    let mut text = format!("{HEAD}format = {format}\n");
+    let mut text = format!("{HEAD}format = {FORMAT}\n");
     for (index, entry) in entries.iter().enumerate() {
         let Accepted { test, reason, differences, faults, replay, .. } = entry;
         if index > 0 && entry.is_variant_of(&entries[index - 1]) {
@@ -159,7 +157,8 @@ mod tests {
         let entries = parse(FIRST_FORMAT).expect("valid");
         assert_eq!(entries[0].differences, ["a is missing".to_owned()].into());
         assert_eq!(entries[0].reason, "it's \"so\"\n");
-        assert_eq!(parse(&write(&entries, false)), Ok(entries));
+        assert!(write(&entries).contains("\nformat = 2\n"));
+        assert_eq!(parse(&write(&entries)), Ok(entries));
     }
 
     #[test]
@@ -168,14 +167,9 @@ mod tests {
             "{FIRST_FORMAT}\n[[finding.variant]]\ndifferences = ['b']\nfaults = ['kill@*']"
         );
         let entries = parse(&text).expect("valid");
-        assert_eq!(write(&entries, false).matches("reason =").count(), 1);
-        assert!(write(&entries, false).contains("\nformat = 2\n"));
-        assert!(write(&entries[1..], false).contains("\nformat = 1\n"));
-        assert_eq!(
-            parse(&write(&entries[1..], false)).expect("valid")[0].reason,
-            entries[0].reason
-        );
-        assert_eq!(parse(&write(&entries, false)), Ok(entries));
+        assert_eq!(write(&entries).matches("reason =").count(), 1);
+        assert_eq!(parse(&write(&entries[1..])).expect("valid")[0].reason, entries[0].reason);
+        assert_eq!(parse(&write(&entries)), Ok(entries));
     }
 
     #[test]

@@ -12,7 +12,6 @@ use crate::search::record::change_coverage::ChangeCoverage;
 use crate::search::record::injection::Schedule;
 use crate::search::record::result::RunResult;
 use crate::search::record::service_gaps::{self, ServiceGap, ServiceGaps};
-use crate::search::record::tally::Tally;
 use crate::text::{abridge, counted, seconds};
 
 /// The number of warnings, and of tolerated differences, that a short summary lists.
@@ -52,7 +51,7 @@ fn as_text<S: Serializer>(digest: &Digest, serializer: S) -> Result<S::Ok, S::Er
 }
 
 /// A [`Summary`] with details of what the search did and did not cover. Displays as the summary that
-/// [`Test::test`](crate::Test::test) prints.
+/// [`OperatorTest::test`](crate::OperatorTest::test) prints.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Coverage {
@@ -86,8 +85,6 @@ pub struct Coverage {
     /// The assertions that some run should meet, each with its warning until one has.
     #[serde(skip)]
     goals: BTreeMap<String, Option<String>>,
-    #[serde(skip)]
-    pub(crate) tally: Tally,
 }
 
 /// A request that the run without faults lacks: its verb and resource, its name, and the faults that fit it.
@@ -106,18 +103,14 @@ pub struct Passed {
     permissions: BTreeSet<String>,
     warnings: BTreeSet<String>,
     simulated: Duration,
-    #[serde(default)]
     tolerated: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     gaps: ServiceGaps,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     goals: BTreeMap<String, (String, bool)>,
-    #[serde(default)]
     pub(crate) new_requests: Vec<NewRequest>,
     #[serde(default, skip_serializing_if = "ChangeCoverage::is_empty")]
     changes: ChangeCoverage,
-    #[serde(default, skip_serializing_if = "Tally::is_empty")]
-    tally: Tally,
 }
 
 impl Passed {
@@ -137,7 +130,6 @@ impl Passed {
             tolerated: run.tolerated.clone(),
             gaps: run.gaps.clone(),
             goals: run.goals.clone(),
-            tally: run.tally.clone(),
             changes: run.changes.clone(),
             new_requests: Vec::new(),
             simulated: run.simulated,
@@ -182,7 +174,6 @@ impl Coverage {
             availability: BTreeMap::new(),
             doubts: Vec::new(),
             goals: BTreeMap::new(),
-            tally: Tally::default(),
             changes: ChangeCoverage::default(),
         }
     }
@@ -203,7 +194,6 @@ impl Coverage {
         self.unused_permissions.retain(|permission| !run.permissions.contains(permission));
         self.warnings.extend(run.warnings);
         service_gaps::merge(&mut self.availability, run.gaps);
-        self.tally.merge(run.tally);
         for (name, (place, is_met)) in run.goals {
             let text = format!("no run satisfied the assertion {name}, at {place}");
             let warning = self.goals.entry(name).or_insert(Some(text));
@@ -325,7 +315,7 @@ impl Coverage {
             line(heading);
             items.iter().filter(|_| is_verbose).for_each(|item| line(format!("  {item}")));
         }
-        text + &self.tally.describe()
+        text
     }
 }
 

@@ -10,7 +10,6 @@ use super::comparison::Comparison;
 use super::timeline;
 use crate::search::record::injection::Schedule;
 use crate::search::record::result::RunResult;
-use crate::search::record::trace::{Excerpt, Trace};
 use crate::search::record::violation::{Basis, HOST, Remedy, Violation};
 use crate::text::counted;
 
@@ -19,7 +18,7 @@ const REMEDIES_MAX: usize = 2;
 /// The number of other schedules that a report names.
 const SIMILAR_MAX: usize = 3;
 
-/// A run that failed a check, as returned by [`Test::run`](crate::Test::run). Displays as the full report.
+/// A run that failed a check, as returned by [`OperatorTest::run`](crate::OperatorTest::run). Displays as the full report.
 pub struct Failure(pub(crate) Box<FailedRun>);
 
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -29,7 +28,6 @@ pub(crate) struct FailedRun {
     /// The other schedules with the same likely cause.
     pub similar: Vec<Schedule>,
     /// The differences that only those schedules have.
-    #[serde(default)]
     pub further: BTreeSet<String>,
     /// The number of runs up to this one. Those without faults count as two.
     pub runs: usize,
@@ -38,9 +36,6 @@ pub(crate) struct FailedRun {
     /// Whether the schedule gives the same run each time.
     pub is_repeatable: bool,
     pub comparison: Comparison,
-    /// Replaces the comparison in a test of programs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub excerpt: Option<Excerpt>,
     /// It can have many megabytes, so a worker does not return it.
     #[serde(skip)]
     pub timeline: Arc<str>,
@@ -81,7 +76,6 @@ impl Failure {
             steps: run.steps(),
             is_repeatable: true,
             comparison: Comparison::new(run, good.filter(|_| has_fault)),
-            excerpt: run.trace.as_ref().map(Trace::excerpt),
             timeline: timeline::describe(run).into(),
             state: run.state.clone(),
             test: std::thread::current().name().unwrap_or_default().to_owned(),
@@ -124,7 +118,7 @@ impl Failure {
         all
     }
 
-    /// Returns the minimal schedule, in the format that [`Test::replay`](crate::Test::replay) accepts. It is empty
+    /// Returns the minimal schedule, in the format that [`OperatorTest::replay`](crate::OperatorTest::replay) accepts. It is empty
     /// if the baseline run failed.
     pub fn schedule(&self) -> String {
         self.0.schedule.to_string()
@@ -196,14 +190,9 @@ impl Failure {
 
     /// Returns the run's requests and events.
     ///
-    /// With `is_short`, it includes only the writes that differ from the baseline, and nearby errors. For
-    /// [`programs`](crate::programs), the short form shows the calls around the faults and before the violation.
+    /// With `is_short`, it includes only the writes that differ from the baseline, and nearby errors.
     pub fn timeline(&self, is_short: bool) -> String {
-        match &self.0.excerpt {
-            _ if !is_short => self.0.timeline.to_string(),
-            Some(excerpt) => excerpt.timeline.clone(),
-            None => self.0.comparison.describe(),
-        }
+        if is_short { self.0.comparison.describe() } else { self.0.timeline.to_string() }
     }
 
     /// Returns the rows of both runs, for a page.
@@ -215,10 +204,7 @@ impl Failure {
     /// Returns a sentence for each fault.
     #[doc(hidden)]
     pub fn sentences(&self) -> Vec<String> {
-        match &self.0.excerpt {
-            Some(excerpt) => excerpt.faults.clone(),
-            None => self.0.schedule.0.iter().map(|injection| injection.describe()).collect(),
-        }
+        self.0.schedule.0.iter().map(|injection| injection.describe()).collect()
     }
 
     /// Returns whether the test itself failed, for example to write its cache. There is no run to show then.
@@ -230,14 +216,7 @@ impl Failure {
         !self.0.schedule.0.is_empty() && self.check() != HOST && !self.0.is_incomplete_replay
     }
 
-    /// Formats the report with a custom replay command and custom wording for the remedies.
-    pub fn report(&self, replay_command: &str, remedy: impl Fn(&Remedy) -> String) -> String {
-        // The caller may word remedies as method calls, which form a chain, or as flags.
-        let is_chain = self.remedies().iter().all(|it| remedy(it).starts_with('.'));
-        self.report_with(replay_command, if is_chain { "" } else { " " }, remedy)
-    }
-
-    /// As [`Failure::report`], with this separator between the remedies.
+    /// Formats the report with this replay command, and with this separator and wording for the remedies.
     #[doc(hidden)]
     pub fn report_with(
         &self,
@@ -245,8 +224,7 @@ impl Failure {
         separator: &str,
         remedy: impl Fn(&Remedy) -> String,
     ) -> String {
-        let FailedRun { schedule, runs, excerpt, .. } = &*self.0;
-        let subject = if excerpt.is_some() { "program" } else { "operator" };
+        let FailedRun { schedule, runs, .. } = &*self.0;
         let gap = if self.details().is_empty() { "" } else { "\n" };
         let mut text = format!("{}\n{gap}", self.title());
         for detail in self.details() {
@@ -275,9 +253,7 @@ impl Failure {
         };
         let timeline = self.timeline(true);
         let heading = if timeline.is_empty() { "" } else { "\ntimeline\n" };
-        let logs = excerpt.iter().filter(|it| !it.logs.is_empty());
-        let logs: String = logs.map(|it| format!("\nlast log lines\n{}", it.logs)).collect();
-        let _ = writeln!(text, "{heading}{timeline}{logs}\n{replay}\n  {replay_command}");
+        let _ = writeln!(text, "{heading}{timeline}\n{replay}\n  {replay_command}");
         if self.can_be_accepted() {
             let _ = writeln!(text, "\n{}", self.describe_basis());
         }
@@ -288,7 +264,7 @@ impl Failure {
         } else if self.can_be_accepted() {
             let accept = remedy(&Remedy::Accept);
             let _ =
-                writeln!(text, "if the {subject} is correct, accept this finding with\n  {accept}");
+                writeln!(text, "if the operator is correct, accept this finding with\n  {accept}");
             // A whole object can be all that the program makes.
             let is_wide = |it: &Remedy| matches!(it, Remedy::Ignore(it) if !it.contains(":."));
             if (1..=REMEDIES_MAX).contains(&words.len()) && !self.remedies().iter().any(is_wide) {
@@ -296,7 +272,7 @@ impl Failure {
             }
         } else if !words.is_empty() {
             let _ =
-                writeln!(text, "\nif the {subject} is correct, accept this finding with\n  {line}");
+                writeln!(text, "\nif the operator is correct, accept this finding with\n  {line}");
         }
         text
     }

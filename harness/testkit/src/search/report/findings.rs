@@ -11,8 +11,8 @@ use super::failure::Failure;
 use crate::search::record::violation::HOST;
 use crate::text::counted;
 
-/// The result of [`Test::findings`](crate::Test::findings). Displays as the report that
-/// [`Test::test`](crate::Test::test) prints.
+/// The result of [`OperatorTest::findings`](crate::OperatorTest::findings). Displays as the report that
+/// [`OperatorTest::test`](crate::OperatorTest::test) prints.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Findings {
@@ -30,7 +30,7 @@ pub struct Findings {
     pub warnings: Vec<String>,
     /// Notes about accepted findings, the cache and the budget.
     pub notes: Vec<String>,
-    /// The objects that the run wrote, by key. Requires [`Test::show_state`](crate::Test::show_state).
+    /// The objects that the run wrote, by key. Requires [`OperatorTest::show_state`](crate::OperatorTest::show_state).
     pub state: Option<BTreeMap<String, Value>>,
     /// Whether the test has left out schedules because of a finding.
     pub(crate) has_stopped: bool,

@@ -10,9 +10,6 @@ use crate::search::run::injector::PARTITION;
 
 /// Returns the timeline of a run.
 pub(crate) fn describe(run: &RunResult) -> String {
-    if let Some(trace) = &run.trace {
-        return trace.describe();
-    }
     let partitions: Vec<_> =
         run.history.iter().filter(|it| it.fault == Some(Fault::Partition)).collect();
     let entries = run.history.iter().map(|entry| {

@@ -8,7 +8,7 @@ use harness_sim::fork;
 
 /// The end of the time for the runs without faults, or for the runs of one schedule. The default never comes.
 #[derive(Clone, Default)]
-pub struct Deadline {
+pub(crate) struct Deadline {
     at: Option<Instant>,
     has_refused: Arc<AtomicBool>,
 }

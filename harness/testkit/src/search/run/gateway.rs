@@ -10,8 +10,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anatomy_cluster::Connector;
 use bytes::{Bytes, BytesMut};
-use futures_util::{FutureExt, stream};
+use futures_util::stream;
 use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Lock, Stream};
 use http::{Request, Response, StatusCode, Uri, Version, request};
@@ -29,8 +30,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::injector::Injector;
-use super::protocol::{Body, Described, Exchange, Message, Part, Protocol, full};
-use crate::Connector;
+use super::protocol::{Body, Described, Exchange, Message, Protocol, full};
 use crate::search::record::history::{Effect, History, Kind, Sender};
 use crate::search::record::injection::{Fault, USER};
 
@@ -59,7 +59,7 @@ pub(crate) struct Route {
 /// The program that the faults of a route concern.
 #[derive(Clone, Copy)]
 pub(crate) enum Client {
-    /// The client, or the server if the client is the workload.
+    /// The replica with this number.
     Replica(usize),
     /// The container that has connected.
     Pod,
@@ -301,9 +301,6 @@ impl Call {
         });
         let (index, fault) =
             history.lock().add(now, sender, &verb, &object, Kind::Request(request.clone()));
-        self.protocol.observe(index, Part::Request(&head));
-        let is_tapped = head.version == Version::HTTP_2 && !self.protocol.reads_bodies();
-        let mut body = if is_tapped { self.tap(index, body) } else { body };
         self.gateway.delay(index).await;
         let effect = Effect { history: history.clone(), index };
         let exchange = fault.map(|fault| Exchange {
@@ -322,24 +319,16 @@ impl Call {
         let refusal = fault.and_then(Fault::refusal);
         if let Some(status) = refusal.or_else(|| injector.outage(sender.replica, &object, &request))
         {
-            if is_tapped {
-                // The timeline shows what was refused. Waiting for the body would change the run.
-                _ = body.frame().now_or_never();
-            }
-            let response = self.error(index, &head, status);
+            let response = self.error(&head, status);
             history.lock().set_answer(index, response.status().as_u16(), |_| {});
             effect.record(refusal.is_some());
             return Some(response);
         }
         let mut forwarded = head.clone();
         let server = self.protocol.server(&mut forwarded, injector);
-        let Some(response) = self.gateway.forward(server, forwarded, body).await else {
-            self.protocol.observe(index, Part::Broken);
-            return None;
-        };
+        let response = self.gateway.forward(server, forwarded, body).await?;
         let (answer, body) = response.into_parts();
         let status = answer.status;
-        self.protocol.observe(index, Part::Response(status, &answer.headers));
         let (text, stream) = match is_stream && status.is_success() || !self.protocol.reads_bodies()
         {
             true => (Bytes::new(), Some(body)),
@@ -356,12 +345,12 @@ impl Call {
             }
             if let Some(false_status) = fault.false_answer() {
                 effect.record(status.is_success());
-                return Some(self.error(index, &head, false_status));
+                return Some(self.error(&head, false_status));
             }
         }
         let Some(body) = stream else { return Some(Response::from_parts(answer, full(text))) };
         let (call, buffer) = (self.clone(), BytesMut::new());
-        let messages = Messages { call, index, sender, object, body, buffer, number: 0 };
+        let messages = Messages { call, sender, object, body, buffer, number: 0 };
         let frames = stream::unfold(Some(messages), |messages| async { messages?.next().await });
         let response = Response::from_parts(answer, StreamBody::new(frames).boxed_unsync());
         let Some(handshake) = handshake else { return Some(response) };
@@ -376,25 +365,12 @@ impl Call {
         Some(response.map(|()| full("")))
     }
 
-    /// Shows a request's body to the protocol while it passes.
-    fn tap(&self, index: usize, body: Body) -> Body {
-        let protocol = self.protocol.clone();
-        let observe = move |frame: Frame<Bytes>| {
-            if let Some(data) = frame.data_ref() {
-                protocol.observe(index, Part::RequestData(data));
-            }
-            frame
-        };
-        body.map_frame(observe).boxed_unsync()
-    }
-
-    fn error(&self, index: usize, head: &request::Parts, status: u16) -> Response<Body> {
+    fn error(&self, head: &request::Parts, status: u16) -> Response<Body> {
         let status = StatusCode::from_u16(status).expect("faults have valid statuses");
         let mut response = self.protocol.error(head, status);
         if status == StatusCode::TOO_MANY_REQUESTS {
             response.headers_mut().insert(http::header::RETRY_AFTER, 1.into());
         }
-        self.protocol.observe(index, Part::Response(response.status(), response.headers()));
         response
     }
 
@@ -408,8 +384,6 @@ impl Call {
 /// The rest of a stream. Each message is a moment at which a fault can change it.
 struct Messages {
     call: Call,
-    /// The index of the request in the history.
-    index: usize,
     /// The sender of the request.
     sender: Sender,
     object: String,
@@ -431,22 +405,13 @@ impl Messages {
             }
             match self.body.frame().await?.map(Frame::into_data) {
                 Ok(Ok(data)) => self.buffer.extend_from_slice(&data),
-                Ok(Err(frame)) => {
-                    if let Some(trailers) = frame.trailers_ref() {
-                        self.call.protocol.observe(self.index, Part::Trailers(trailers));
-                    }
-                    return Some((Ok(frame), Some(self)));
-                }
-                Err(error) => {
-                    self.call.protocol.observe(self.index, Part::Broken);
-                    return Some((Err(error), None));
-                }
+                Ok(Err(frame)) => return Some((Ok(frame), Some(self))),
+                Err(error) => return Some((Err(error), None)),
             }
         };
         self.number += 1;
         let injector = &self.call.gateway.injector;
         let (index, fault) = self.record(&message).unzip();
-        self.call.protocol.observe(self.index, Part::ResponseData(&message, index));
         if let Some(index) = index {
             self.call.gateway.delay(index).await;
         }

@@ -47,19 +47,13 @@ impl Fault {
         use Fault::*;
         match self {
             LaggingWatch => WATCH_LAG,
-            StaleCache | ExpiredLease | ResourceOutage | GroupOutage | WebhookOutage => MINUTE,
-            _ => self.duration().unwrap_or_default(),
-        }
-    }
-
-    /// Returns how long a fault lasts in a test of programs. `None` if it is instantaneous.
-    pub(crate) fn duration(self) -> Option<Duration> {
-        match self {
-            Fault::Partition => Some(PARTITION),
-            Fault::DelayedWatch => Some(WATCH_DELAY),
-            Fault::Downtime => Some(DOWNTIME),
-            Fault::Pause | Fault::LostEtcdLeader | Fault::LostEtcdZone => Some(MINUTE),
-            _ => None,
+            Partition => PARTITION,
+            DelayedWatch => WATCH_DELAY,
+            Downtime => DOWNTIME,
+            Pause | StaleCache | ExpiredLease | ResourceOutage | GroupOutage | WebhookOutage => {
+                MINUTE
+            }
+            _ => Duration::ZERO,
         }
     }
 }
@@ -231,7 +225,7 @@ impl Injector {
             | ExpiredWatch | TooManyRequests | Unavailable | Timeout | Unauthorized | Forbidden
             | ErrorAfterWrite | TimeoutAfterWrite | ResourceOutage | GroupOutage | BrokenGroup
             | DeletedChild | ChangedChild | ReplacedChild | EvictedPod | CrashedPod | LostNode
-            | WebhookOutage | LaggingWatch | LostEtcdLeader | LostEtcdZone => return false,
+            | WebhookOutage | LaggingWatch => return false,
             SetField | ChangeField | RemoveField | RepairField | RevertField | Upgrade => {
                 return false;
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use harness_env::host::BoxFuture;
-use http::{HeaderMap, Response, StatusCode, request, response};
+use http::{Response, StatusCode, request, response};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 
@@ -50,21 +50,6 @@ pub(crate) struct Exchange<'a> {
     pub effect: &'a Effect,
 }
 
-/// A part of a call that passes the gateway.
-#[derive(Clone, Copy)]
-pub(crate) enum Part<'a> {
-    Request(&'a request::Parts),
-    /// Only for HTTP/2.
-    RequestData(&'a [u8]),
-    /// A second one means that a fault has replaced the server's response.
-    Response(StatusCode, &'a HeaderMap),
-    /// A message of a stream, with its index in the history if it is a moment.
-    ResponseData(&'a [u8], Option<usize>),
-    Trailers(&'a HeaderMap),
-    /// The connection to the server has failed.
-    Broken,
-}
-
 /// A kind of server behind the gateway.
 pub(crate) trait Protocol: Send + Sync {
     /// Whether the history needs the bodies of requests and answers. Otherwise they pass as streams.
@@ -101,9 +86,6 @@ pub(crate) trait Protocol: Send + Sync {
     fn interfere<'a>(&'a self, _: Exchange<'a>) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
-
-    /// Observes a part of the call with this index in the history.
-    fn observe(&self, _index: usize, _: Part<'_>) {}
 
     /// Observes a request of a user and the status of its answer. Returns whether the user repeats it, which can
     /// depend on whether a fault was near.

@@ -70,14 +70,12 @@ struct Replica {
     is_terminating: bool,
 }
 
-/// The tested programs, or replicas of one program, each on a machine of its own.
+/// The operator's replicas, each on its own machine, or the containers that use the apiserver.
 pub(crate) struct Replicas {
     world: World,
     /// Empty for containers.
     machines: Vec<String>,
     starter: Starter,
-    /// Whether a program that returns without an error has completed. Otherwise it starts again.
-    can_complete: bool,
     replicas: Lock<Vec<Replica>>,
     /// Ends of processes that no fault caused.
     exits: Lock<Vec<ProgramExit>>,
@@ -90,25 +88,19 @@ impl Replicas {
     pub const GRACE: Duration = Duration::from_secs(30);
 
     /// Prepares a replica for each machine. [`Replicas::supervise`] starts one.
-    pub fn new(
-        world: World,
-        machines: Vec<String>,
-        can_complete: bool,
-        launcher: impl Launcher,
-    ) -> Self {
-        Replicas::with(world, machines, can_complete, Starter::Launcher(Box::new(launcher)))
+    pub fn new(world: World, machines: Vec<String>, _: bool, launcher: impl Launcher) -> Self {
+        Replicas::with(world, machines, Starter::Launcher(Box::new(launcher)))
     }
 
     /// Prepares for the containers of a cluster.
     pub fn of_containers(world: World, runtime: Runtime) -> Self {
-        Replicas::with(world, Vec::new(), false, Starter::Kubelets(runtime))
+        Replicas::with(world, Vec::new(), Starter::Kubelets(runtime))
     }
 
-    fn with(world: World, machines: Vec<String>, can_complete: bool, starter: Starter) -> Self {
+    fn with(world: World, machines: Vec<String>, starter: Starter) -> Self {
         Replicas {
             world,
             starter,
-            can_complete,
             replicas: Lock::new(vec![Replica::default(); machines.len()]),
             machines,
             exits: Lock::default(),
@@ -189,7 +181,6 @@ impl Replicas {
                 _ if is_terminating => None,
                 Exit::Crashed(message) => Some(ProgramExit::panicked(now, machine, message)),
                 Exit::Returned(Err(error)) => Some(ProgramExit::ended(now, machine, Some(error))),
-                Exit::Returned(Ok(())) if self.can_complete => return,
                 Exit::Returned(Ok(())) => Some(ProgramExit::ended(now, machine, None)),
             };
             let Some(exit) = exit else {

@@ -4,14 +4,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::deadline::Deadline;
-use crate::ClusterConfig;
+use crate::cluster::ClusterConfig;
 use crate::search::record::injection::Fault;
 use crate::search::record::result::RunResult;
 use crate::search::record::violation::{HOST, Violation};
 
-/// The settings of every kind of test.
+/// The time without changes after which a run counts as settled.
+pub(crate) const QUIET_TIME: Duration = Duration::from_secs(30);
+
+/// The settings of a search.
 #[derive(Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The seed of the random numbers.
     pub seed: u64,
     /// The kinds of faults to inject.
@@ -20,8 +23,6 @@ pub struct Settings {
     pub has_chosen_faults: bool,
     /// Unused.
     pub replay_needs_fault: bool,
-    /// The time without changes after which a run counts as settled.
-    pub quiet_time: Duration,
     /// The time that the program has to reach the end state.
     pub timeout: Duration,
     /// The cluster, without the machines of the test.
@@ -40,7 +41,7 @@ pub struct Settings {
     pub deadline: Deadline,
     /// The folder of the cache.
     pub cache: Option<PathBuf>,
-    /// The texts that a cache depends on, besides [`Subject::identity`].
+    /// The texts that a cache depends on, besides [`Operator::identity`](crate::operator::Operator::identity).
     pub identity: Vec<String>,
     /// The files that it depends on.
     pub files: Vec<PathBuf>,
