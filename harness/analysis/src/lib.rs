@@ -1,5 +1,7 @@
-//! Pure algorithms of the analysis. They evaluate a set of conditions through a function or a
-//! trait, and depend on no scenarios, threads or files. Tests compare them with published tables.
+//! Internal to anatomy, without a stable API: the pure algorithms of the analyses.
+//!
+//! They evaluate a set of conditions through a function or a trait, and depend on no scenarios, threads
+//! or files. Tests compare them with published tables.
 //!
 //! * [`cutsets`]: minimal cut sets and maximal safe sets of a system
 //! * [`fixes`]: the cheapest sets of changes that break every cut set

@@ -27,7 +27,6 @@ pub trait Path: Clone {
 
 /// The request for a copy.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Split<'p, P> {
     /// The path to copy.
     pub parent: &'p P,
@@ -39,7 +38,6 @@ pub struct Split<'p, P> {
 
 /// A probability with an interval of about 95 %.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Estimate {
     /// The mean of the populations.
     pub probability: f64,

@@ -1,5 +1,7 @@
-//! Checkers of histories: each module checks one invariant of what clients sent and received, or of
-//! what members of a cluster saved and sent.
+//! Internal to anatomy, without a stable API: checkers of histories.
+//!
+//! Each module checks one invariant of what clients sent and received, or of what members of a cluster
+//! saved and sent.
 //!
 //! A checker takes a recorded history and returns every [`Violation`]. It depends on no scenario
 //! and on no simulator.
@@ -10,7 +12,6 @@ pub mod lock;
 pub mod payments;
 pub mod raft;
 pub mod revisions;
-#[doc(hidden)]
 pub mod set;
 pub mod transfers;
 pub mod watch;

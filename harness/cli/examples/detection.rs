@@ -83,7 +83,7 @@ fn violated_checkers(scenario: &Arc<Scenario>, defect: Defect, seed: u64) -> Vec
     let outcome = pool::execute(harness_world::run, Request::new(scenario.clone(), settings, seed));
     let mut oracles = match outcome {
         Ok(outcome) => outcome.violations.into_iter().map(|found| found.checker).collect(),
-        Err(why) => vec![why],
+        Err(why) => vec![why.to_string()],
     };
     oracles.sort_unstable();
     oracles.dedup();

@@ -8,7 +8,6 @@ use harness_scenario::outcome::Severity;
 
 /// The story of a run with its tested links, and the changes that help.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Attribution {
     /// The steps, states, ends and notes, in order of time.
     pub lines: Vec<Line>,
@@ -28,7 +27,6 @@ impl Eq for Attribution {}
 
 /// Two causes of one failure.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Interaction {
     /// Their factors or step switches.
     pub conditions: [String; 2],
@@ -38,7 +36,6 @@ pub struct Interaction {
 
 /// A change to the scenario, and the run with that change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ChangeRow {
     /// The change: `with retries = 0 for edge (retries=0)`.
     pub text: String,

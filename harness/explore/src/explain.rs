@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::assumptions::assumptions;
 use crate::counterfactual::Explanation;
-use crate::counterfactual::but_for::{but_for, but_for_open_steps};
+use crate::counterfactual::but_for::{but_for, but_for_steps};
 use crate::counterfactual::cause_search::{find_causes, run_without};
 use crate::counterfactual::latent_timeline::{LatentCondition, Removal, tested_latent_conditions};
 use crate::counterfactual::necessity::necessity;
@@ -16,7 +16,7 @@ use crate::counterfactual::windows::windows;
 use crate::experiments::{Attributed, Retests, attribute};
 use crate::runs::{Extent, RunQuery, RunStats, RunSummary, Runs};
 use harness_analysis::stats::Verdict;
-use harness_scenario::internal::causes::Graph;
+use harness_scenario::causes::Graph;
 use harness_scenario::outcome::{Severity, StepOutcome};
 use harness_scenario::{Scenario, Settings};
 
@@ -50,7 +50,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         true => (Vec::new(), Vec::new()),
         false => {
             let factors = but_for(runs, &base, target)?;
-            let steps = but_for_open_steps(runs, &base, target, &factors)?;
+            let steps = but_for_steps(runs, &base, target, &factors)?;
             (factors, steps)
         }
     };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::counterfactual::{Explanation, Role};
+use crate::fixtures::Runner;
 use crate::fixtures::counterfactual::{explained_by, stand_in_with_an_order};
 use crate::fixtures::cutsets::Search;
 use crate::fixtures::{folder, monzo, steps};
@@ -12,7 +13,7 @@ use crate::scenario_cutsets::{CutSetSearchReport, condition};
 use harness_analysis::shrink::shrink;
 use harness_analysis::stats::Verdict::{self, Fail, Safe, Undetermined};
 use harness_scenario::outcome::{Severity, Violation};
-use harness_scenario::{Outcome, Request, Runner, Scenario};
+use harness_scenario::{Outcome, Request, Scenario};
 
 fn with_verdict(request: &Request, verdict: Verdict) -> Result<Outcome, String> {
     let mut outcome = steps::outcome(request, |_| 100 * i64::from(verdict == Fail))?;

@@ -1,5 +1,6 @@
-//! Analyses that execute a scenario many times under other settings and seeds. They depend on no
-//! simulator: each run is executed by a worker process, or by a function in tests.
+//! Internal to anatomy, without a stable API: analyses that repeat a scenario under other settings.
+//!
+//! They depend on no simulator: each run is executed by a worker process, or by a function in tests.
 //!
 //! * [`workers`]: processes that execute one run each
 //! * [`sweep`]: how often each result occurs over many seeds
@@ -24,23 +25,19 @@ pub mod counterfactual;
 mod edit_scenario;
 mod ending;
 mod experiments;
-mod explain;
-#[doc(hidden)]
+pub mod explain;
 pub mod fidelity;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 pub mod formats;
-mod former_paths;
 pub mod fuzz;
 #[cfg(test)]
 mod inconclusive_tests;
-#[doc(hidden)]
 pub mod interactions;
 pub mod laws;
 mod line;
 pub mod response;
 pub mod runs;
-#[doc(hidden)]
 pub mod saved_scenario;
 pub mod scenario_cutsets;
 pub mod sealing;

@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::wording::Basis;
-pub use harness_scenario::internal::causes::NodeKind as LineKind;
+pub use harness_scenario::causes::NodeKind as LineKind;
 
 /// A step, a state or a remark.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Line {
     /// What the line is about.
     pub kind: LineKind,

@@ -9,7 +9,6 @@ use harness_scenario::outcome::{OutagePeriod, Severity, TimelineEntry, meta};
 /// What a sentence rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Basis {
     /// The run itself shows it.
     Observed,
@@ -32,14 +31,12 @@ impl Basis {
 
 /// A sentence of a story.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Sentence {
     /// The text, with its full stop.
     pub text: String,
     /// What it rests on.
     pub basis: Basis,
-    /// The whole story as data, on the first sentence of an explanation. `Explanation` is
-    /// exhaustive, so it cannot get a field of its own.
+    /// The whole story as data, on the first sentence of an explanation. Format 1 stores it there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) attribution: Option<Box<Attribution>>,
 }

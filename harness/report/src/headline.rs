@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use harness_explore::runs::RunSummary;
 use harness_explore::story::thousands;
-use harness_scenario::internal::NamedCause;
-use harness_scenario::internal::lists::{distinct, shorten};
+use harness_scenario::lists::{distinct, shorten};
 use harness_scenario::outcome::{OutagePeriod, Period, Severity, Violation};
-use harness_scenario::{Outcome, Scenario, describe_duration};
+use harness_scenario::{NamedCause, Outcome, Scenario, describe_duration};
 
 use crate::storyline::clock;
 use crate::terminal::counted;

@@ -1,10 +1,9 @@
-//! Output of runs and analyses: terminal pages, the HTML report, and files for other tools.
+//! Internal to anatomy, without a stable API: terminal pages, the HTML report, and files for other tools.
 
 pub mod export;
 mod figures;
 mod headline;
 pub mod incident_report;
-#[doc(hidden)]
 pub mod interactions;
 mod map_view;
 mod phases;

@@ -1,4 +1,4 @@
-//! The files that are built into the program, and their names in earlier releases.
+//! The files that are built into the program, and their paths in earlier releases.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -47,15 +47,6 @@ pub const POLICIES: &[(&str, &str)] = &[
     ("zone-loss-9", include_str!("../builtin/policies/zone-loss-9.toml")),
     ("monzo-2017-short", include_str!("../builtin/policies/monzo-2017-short.toml")),
 ];
-
-/// The acts of built-in scenarios that have another name now: scenario, former name, name.
-const RENAMED_ACTS: &[(&str, &str, &str)] = &[("etcd-chaos", "harm", "chaos")];
-
-/// Returns the name of the act of a built-in scenario that was called `former`.
-pub(super) fn renamed_act(scenario: &str, former: &str) -> Option<&'static str> {
-    let found = RENAMED_ACTS.iter().find(|(of, old, _)| (*of, *old) == (scenario, former));
-    found.map(|(.., name)| *name)
-}
 
 /// Returns the built-in file called `name`, in any letter case.
 pub(super) fn named<'a>(files: &[(&'a str, &'a str)], name: &str) -> Option<(&'a str, &'a str)> {

@@ -14,7 +14,6 @@ pub struct Format {
 
 /// A version that this program cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum FormatError {
     /// A later release wrote the data.
     #[error(

@@ -7,7 +7,7 @@ use super::SystemKind;
 /// The components with their simulated versions, the default first.
 ///
 /// Files without `[versions]` rely on the defaults, so a new version goes behind them.
-pub const COMPONENTS: &[(&str, &[&str])] = &[
+pub(crate) const COMPONENTS: &[(&str, &[&str])] = &[
     ("etcd", &["3.4", "3.2.9", "3.1.8"]),
     ("etcd-client", &["grpc-1.0.5", "grpc-1.0.4", "grpc-1.0.0", "grpc-1.7.5", "grpc-1.27"]),
     ("kubernetes", &["1.35", "1.10", "1.8", "1.7", "1.5", "1.2"]),
@@ -28,7 +28,7 @@ pub const SWITCHES: &[(&str, &[&str])] = &[
 ];
 
 /// The switches without a bank.
-pub const ETCD_SWITCHES: &[(&str, &[&str])] = &[
+pub(crate) const ETCD_SWITCHES: &[(&str, &[&str])] = &[
     ("members", &["3", "1", "2", "4", "5", "6", "7", "8", "9", "drawn"]),
     ("reads", &["quorum", "serializable"]),
     ("etcd-keepalive", &["off", "on"]),
@@ -55,20 +55,20 @@ pub const NUMBERS: &[(&str, f64, (f64, f64))] = &[
 /// Returns the switches of a system.
 pub fn switches(system: SystemKind) -> &'static [(&'static str, &'static [&'static str])] {
     match system {
-        SystemKind::KUBERNETES => SWITCHES,
-        SystemKind::STANDALONE => ETCD_SWITCHES,
+        SystemKind::Kubernetes => SWITCHES,
+        SystemKind::Standalone => ETCD_SWITCHES,
     }
 }
 
 /// Returns the components of a system.
 pub fn components(system: SystemKind) -> impl Iterator<Item = &'static str> {
-    let has = move |name: &&str| system == SystemKind::KUBERNETES || *name == "etcd";
+    let has = move |name: &&str| system == SystemKind::Kubernetes || *name == "etcd";
     COMPONENTS.iter().map(|(name, _)| *name).filter(has)
 }
 
 /// Returns the table that declares `name` in a file, so that `--set` can change it. None if no
 /// system has such a component, switch or number.
-pub fn declaration(system: SystemKind, name: &str) -> Option<String> {
+pub(crate) fn declaration(system: SystemKind, name: &str) -> Option<String> {
     if let Some((_, default, (min, max))) = NUMBERS.iter().find(|(known, ..)| *known == name) {
         return Some(format!(
             "[[number]] with name = \"{name}\", default = {default}, min = {min}, max = {max}"
@@ -84,14 +84,14 @@ fn is_component(name: &str) -> bool {
 }
 
 /// Returns the levels of `name` in a system, if the name is known there.
-pub fn levels_in(system: SystemKind, name: &str) -> Option<&'static [&'static str]> {
+pub(crate) fn levels_in(system: SystemKind, name: &str) -> Option<&'static [&'static str]> {
     let mut all = COMPONENTS.iter().chain(switches(system));
     all.find(|(known, _)| *known == name).map(|(_, levels)| *levels)
 }
 
 /// Returns the levels of `name` in any system.
 pub fn levels(name: &str) -> Option<&'static [&'static str]> {
-    [SystemKind::KUBERNETES, SystemKind::STANDALONE]
+    [SystemKind::Kubernetes, SystemKind::Standalone]
         .into_iter()
         .find_map(|system| levels_in(system, name))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::outcome::{self, Outcome};
+use crate::outcome;
 use crate::{Scenario, Settings};
 
 /// One run, fully described: the same request gives the same outcome, except for its wall time.
@@ -19,7 +19,7 @@ pub struct Request {
     pub until: Option<String>,
     /// The severity at which the run stops as soon as it is reached.
     pub goal: Option<outcome::Severity>,
-    /// The digest trace of another run; [`Outcome::diverged`] is the first event that differs.
+    /// The digest trace of another run; [`Outcome::diverged`](crate::Outcome::diverged) is the first event that differs.
     pub against: Option<Arc<[u16]>>,
     /// Receives each event when it happens.
     pub on_event: Option<EventSink>,
@@ -59,15 +59,11 @@ impl Request {
     }
 }
 
-/// Executes a request: the simulator, or a stand-in in tests. The error says why the scenario
-/// cannot be built.
-pub type Runner = fn(&Request) -> Result<Outcome, String>;
-
 /// Why a run has no outcome.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A real program cannot run. That is wrong use.
-    #[error("{}: {}", outcome::CANNOT_RUN, .0)]
+    #[error("cannot run a real program: {0}")]
     CannotRun(String),
     /// The system cannot be built, or the run has panicked.
     #[error("{0}")]

@@ -11,7 +11,6 @@ pub const RULE_VARIABLES: [&str; 6] =
 
 /// The conditions of a step that is a rule. They are expressions in CEL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rule {
     /// The items for each of which the rule acts on its own.
     pub for_each: Option<String>,
@@ -26,7 +25,6 @@ pub struct Rule {
     /// How often the action runs at most, for each item.
     pub times: Option<u32>,
     /// Whether it begins before the first act.
-    #[doc(hidden)]
     pub acts_in_warm_up: bool,
     /// The variables that its expressions name.
     pub variables: Vec<&'static str>,
@@ -50,7 +48,6 @@ impl Action {
     ///
     /// # Errors
     /// That of `value`, or the result names no target or service of the scenario.
-    #[doc(hidden)]
     pub fn bind(
         &self,
         scenario: &Scenario,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
-use crate::internal::commands::Commands;
-use crate::internal::manifests::Manifests;
+use crate::commands::Commands;
+use crate::manifests::Manifests;
 use crate::recorded_incident::{NamedCause, RecordedPhase, Reference};
 use crate::settings::constraint::Constraint;
 use crate::settings::factor::{Factor, Number};
@@ -14,7 +14,7 @@ use crate::settings::{Setting, Settings};
 use crate::step::{Act, Step};
 use crate::system::SystemKind;
 use crate::time::calendar::Calendar;
-use crate::{built_in, known_names, placeholder, platform};
+use crate::{known_names, placeholder, platform};
 
 /// A checked scenario.
 #[derive(Clone, Debug)]
@@ -44,14 +44,12 @@ pub struct Scenario {
     /// The optional keys of services, workers and the control plane.
     pub platform: platform::Platform,
     /// The objects that it installs.
-    #[doc(hidden)]
     pub manifests: Arc<Manifests>,
     /// The factors and numbers that values name in braces: see [`Scenario::with_settings`].
     pub parameters: BTreeSet<String>,
     /// etcd clients with a checked history, if only etcd is simulated.
     pub clients: Vec<Client>,
     /// The machines, clients, journeys and checks that are real programs.
-    #[doc(hidden)]
     pub commands: Commands,
     /// The acts, in order of time.
     pub acts: Vec<Act>,
@@ -62,7 +60,6 @@ pub struct Scenario {
     /// The numbers that can differ between runs.
     pub numbers: Vec<Number>,
     /// The root causes that the author names.
-    #[doc(hidden)]
     pub causes: Vec<NamedCause>,
     /// The phases of the recorded incident.
     pub phases: Vec<RecordedPhase>,
@@ -182,7 +179,6 @@ pub struct RareEvent {
     /// its quota at the end of the act.
     pub lost_quota: Vec<String>,
     /// The further resources whose race `race=directed` dictates, in the apiserver of the first proxy's node.
-    #[doc(hidden)]
     pub with_first_proxy: Vec<String>,
     /// A description.
     pub doc: String,
@@ -195,7 +191,6 @@ impl Scenario {
     }
 
     /// Returns the rare event, if `settings` dictate its race.
-    #[doc(hidden)]
     pub fn directed_race(&self, settings: &Settings) -> Option<&RareEvent> {
         self.race().filter(|_| settings.level("race") == "directed")
     }
@@ -225,7 +220,6 @@ impl Scenario {
 
     /// Whether the members hold a pre-vote before an election. A factor with the name of that switch that decides a
     /// step or stands in braces is none.
-    #[doc(hidden)]
     pub fn has_pre_vote(&self, settings: &Settings) -> bool {
         let name = known_names::PRE_VOTE;
         settings.level(name) == "on"
@@ -234,7 +228,6 @@ impl Scenario {
     }
 
     /// Whether a target can be the holder of a Lease, at any level of its factor.
-    #[doc(hidden)]
     pub fn names_lease_holder(&self) -> bool {
         let is_holder = |text: &str| text.contains(crate::action::target::HOLDER);
         let mut actions = self.steps().map(|it| it.action.clone());
@@ -260,14 +253,12 @@ impl Scenario {
         (!all.is_empty()).then(|| format!("assumed versions: {all}; set others in [versions]"))
     }
 
-    /// Returns the act called `name`, in any letter case or by its name in an earlier release.
+    /// Returns the act called `name`, in any letter case.
     pub fn act(&self, name: &str) -> Option<&Act> {
-        let find = |name: &str| self.acts.iter().find(|act| act.name.eq_ignore_ascii_case(name));
-        find(name).or_else(|| find(built_in::renamed_act(&self.name, name)?))
+        self.acts.iter().find(|act| act.name.eq_ignore_ascii_case(name))
     }
 
     /// Returns the steps of all acts.
-    #[doc(hidden)]
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         self.acts.iter().flat_map(|act| &act.steps)
     }
@@ -285,7 +276,6 @@ impl Scenario {
     }
 
     /// Returns the names of all services: also those of sidecars, and those that only a step deploys.
-    #[doc(hidden)]
     pub fn service_names(&self) -> BTreeSet<String> {
         let deployed = self.steps().filter_map(|step| step.action.service());
         let sidecars = self.manifests.workloads.iter().flat_map(|it| &it.sidecars);

@@ -173,7 +173,7 @@ impl Symptom {
     /// Returns the symptoms that operators of a system can observe.
     pub fn of(system: SystemKind) -> &'static [Symptom] {
         match system {
-            SystemKind::KUBERNETES => &[
+            SystemKind::Kubernetes => &[
                 Symptom::JourneysFailing,
                 Symptom::ObjectivesMissed,
                 Symptom::MeshStale,
@@ -182,7 +182,7 @@ impl Symptom {
                 Symptom::ApiserversSilent,
                 Symptom::DiscoveryFailing,
             ],
-            SystemKind::STANDALONE => &[Symptom::MembersSilent],
+            SystemKind::Standalone => &[Symptom::MembersSilent],
         }
     }
 

@@ -33,7 +33,6 @@ impl ViolationDetail {
     }
 }
 
-#[doc(hidden)]
 impl Scenario {
     /// Returns the canonical spelling of an act name or a time, for [`Request::until`].
     ///
@@ -58,7 +57,7 @@ impl Scenario {
     }
 
     /// Returns the value of `--until` that stops a millisecond before `at`, in seconds from time zero.
-    pub fn until_before(&self, at: f64) -> String {
+    pub(crate) fn until_before(&self, at: f64) -> String {
         let millis = (at * 1e3).round() as i64 - 1;
         let before = WallTime(self.calendar.zero().0 + millis * NANOS_PER_MILLI);
         let text = self.stop_text(before);
@@ -95,14 +94,12 @@ impl Scenario {
 
 impl Request {
     /// Returns the time at which the run stops, if [`Request::until`] is a time.
-    #[doc(hidden)]
     pub fn stop_time(&self) -> Option<WallTime> {
         let until = self.until.as_deref().filter(|it| self.scenario.act(it).is_none())?;
         self.scenario.stop_time(until).ok()
     }
 }
 
-#[doc(hidden)]
 impl Outcome {
     /// Returns one item for each violation, or none if an earlier release stored the outcome.
     pub fn violation_details(&self) -> &[ViolationDetail] {

@@ -22,7 +22,7 @@ pub fn allowed<'a>(found: &str, allowed: impl IntoIterator<Item = &'a str>) -> S
 }
 
 /// Returns the one of `allowed` that is most similar to `found`, if the distance is small.
-pub fn nearest<'a>(found: &str, allowed: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn nearest<'a>(found: &str, allowed: &[&'a str]) -> Option<&'a str> {
     let short = allowed.iter().filter(|name| name.len().max(found.len()) <= COMPARED_MAX);
     let near = short.map(|name| (strsim::osa_distance(found, name), *name)).min()?;
     let limit = (found.chars().count().max(near.1.chars().count()) / 3).max(1);

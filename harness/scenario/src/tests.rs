@@ -319,7 +319,7 @@ levels = ["a", "b"]
 #[test]
 fn target_with_a_factor_resolves_to_its_level() {
     let scenario = etcd_with("etcd", "etcd").expect("a valid scenario");
-    assert_eq!(scenario.world, SystemKind::STANDALONE);
+    assert_eq!(scenario.world, SystemKind::Standalone);
     let Action::Fault(FaultAction::PowerOff(target)) = &scenario.acts[0].steps[0].action else {
         panic!("{:?}", scenario.acts[0].steps[0])
     };

@@ -1,4 +1,4 @@
-//! Builds and runs the simulated system of a scenario.
+//! Internal to anatomy, without a stable API: builds and runs the simulated system of a scenario.
 //!
 //! Each folder imports only from those below it in this list.
 //!
@@ -14,24 +14,16 @@
 mod base;
 mod clients;
 mod cluster;
-mod former_paths;
 mod programs;
 mod record;
 mod run;
 mod services;
 mod steps;
 
-pub use former_paths::*;
-#[doc(hidden)]
 pub use harness_vtime::{Execution, Stream, observe_executions};
-#[doc(hidden)]
 pub use programs::idle_parts::idle_parts;
-#[doc(hidden)]
 pub use programs::pods::{check_images, unused_images};
-#[doc(hidden)]
 pub use run::inspection::{Inspection, Inspector};
 pub use run::limits::check_capacity;
-pub use run::outcome::SimulatedRun;
-pub use run::{actors, family, inspect, run, try_run};
-#[doc(hidden)]
+pub use run::{actors, family, inspect, run};
 pub use services::network::warnings::network_warnings;

@@ -1,8 +1,7 @@
 //! `heal` and the end of the last act end everything that steps have injected or will inject.
 
-use harness_scenario::SystemKind;
-use harness_scenario::internal::{ActionClass, ActionKind};
 use harness_scenario::outcome::{ComponentState, StepResult};
+use harness_scenario::{ActionClass, ActionKind, SystemKind};
 
 use crate::small_scenarios::{Run, etcd, etcd_in_two_acts, shop};
 
@@ -14,7 +13,7 @@ fn faults() -> Vec<(&'static str, String)> {
         ("partition", "from = 'all', to = 'all', one-way = true, duration = '1h'"),
     ];
     let mut all = Vec::from(special.map(|(action, keys)| (action, keys.to_owned())));
-    for kind in ActionKind::of(SystemKind::STANDALONE).filter(|it| it.class() == ActionClass::Fault)
+    for kind in ActionKind::of(SystemKind::Standalone).filter(|it| it.class() == ActionClass::Fault)
     {
         let argument = |key: &str| {
             let value = match (kind, key) {

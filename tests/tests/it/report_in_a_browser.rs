@@ -55,7 +55,7 @@ fn write_report() -> Incident {
     let findings = findings();
     let report = Report { scenario: &scenario, outcome, events, analyses: &findings, build: "" };
     let page = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report.html");
-    let html = report.html();
+    let html = report.html(None, &[]);
     assert!(html.len() < 2_000_000, "{} bytes", html.len());
     std::fs::write(&page, html).expect("the folder for tests is writable");
     Incident { page, outcome }

@@ -75,8 +75,8 @@ fn environment_overrides_the_seed() {
 #[test]
 fn violation_fails_the_test_unless_it_is_allowed() {
     let file = harness_scenario::find(FAILING_CHECK).expect("a valid scenario");
-    let probe = harness_world::try_run(&crate::short_incident::request(file, &[], 0));
-    if matches!(probe, Err(harness_scenario::internal::RunError::CannotRun(_)))
+    let probe = harness_world::run(&crate::short_incident::request(file, &[], 0));
+    if matches!(probe, Err(harness_scenario::RunError::CannotRun(_)))
         && !test_support::is_available("real binaries", &probe)
     {
         return;

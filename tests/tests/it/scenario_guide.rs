@@ -109,8 +109,8 @@ fn repeated_fault_is_one_candidate_and_does_not_end_the_outage() {
     let kinds: Vec<&str> = outcome.causal_chain.iter().map(|entry| entry.kind.as_str()).collect();
     assert_eq!(kinds, ["step.packet-loss", "step.cut"]);
     assert_eq!(outcome.effects_of_steps().len(), 2);
-    let page =
-        Report { scenario, outcome, events: &[], analyses: &Default::default(), build: "" }.html();
+    let page = Report { scenario, outcome, events: &[], analyses: &Default::default(), build: "" }
+        .html(None, &[]);
     assert!(page.contains("No run has tested what would have prevented it"), "the summary");
     let titles = Vec::from_iter(page.split("<title>").filter_map(|it| it.split('<').next()));
     assert!(titles.iter().any(|it| it.starts_with("14:02:00 a partition")), "{titles:?}");

@@ -49,7 +49,7 @@ impl Grid {
     }
 
     /// Whether the chosen levels can be completed to an allowed row.
-    pub fn is_feasible(&self, chosen: &mut [Option<usize>]) -> bool {
+    pub(crate) fn is_feasible(&self, chosen: &mut [Option<usize>]) -> bool {
         let holds = |tuple: &Tuple| tuple.iter().all(|(f, level)| chosen[*f] == Some(*level));
         if self.forbidden.iter().any(holds) {
             return false;
@@ -82,7 +82,7 @@ impl Grid {
 }
 
 /// Returns every choice of `t` out of `n` factors, in ascending order.
-pub fn choices(n: usize, t: usize) -> Vec<Vec<usize>> {
+pub(crate) fn choices(n: usize, t: usize) -> Vec<Vec<usize>> {
     if t == 0 {
         return vec![Vec::new()];
     }

@@ -62,7 +62,7 @@ impl Search<'_, '_> {
         let support = cells.filter_map(|cell| self.finding(cell)).collect();
         let is_unproven = |literal: &Literal| !self.is_proven(literals, *literal);
         let unproven = literals.iter().filter(is_unproven).collect();
-        Cut { literals, order: literals.order(), support, unproven, confirmation: () }
+        Cut { literals, order: literals.order(), support, unproven }
     }
 
     fn safe_set(&self, orientation: Orientation, set: Set) -> SafeSet {

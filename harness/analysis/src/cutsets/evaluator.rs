@@ -105,7 +105,7 @@ impl<'m> CachedEvaluator<'m> {
     }
 
     /// Returns the number of evaluations.
-    pub fn evaluations(&self) -> usize {
+    pub(crate) fn evaluations(&self) -> usize {
         self.evaluations
     }
 

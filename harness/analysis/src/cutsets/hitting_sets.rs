@@ -34,20 +34,20 @@ impl HittingSets {
     }
 }
 
-/// Returns the minimal hitting sets of `family`.
-pub fn minimal_hitting_sets(family: impl IntoIterator<Item = Set>) -> Vec<Set> {
-    let mut found = HittingSets::default();
-    for set in family {
-        found.add(set, |_| true);
-    }
-    found.0
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    /// Returns the minimal hitting sets of `family`.
+    fn minimal_hitting_sets(family: impl IntoIterator<Item = Set>) -> Vec<Set> {
+        let mut found = HittingSets::default();
+        for set in family {
+            found.add(set, |_| true);
+        }
+        found.0
+    }
 
     fn family(members: usize) -> impl Strategy<Value = Vec<Set>> {
         prop::collection::vec((1..1u64 << 9).prop_map(Set::from_bits), 0..members)

@@ -49,7 +49,7 @@ impl Literals {
     }
 
     /// Returns the literals with the numbers in `set`: the inverse of [`Literals::elements`].
-    pub fn from_elements(set: Set) -> Self {
+    pub(crate) fn from_elements(set: Set) -> Self {
         Literals(set)
     }
 
@@ -150,7 +150,7 @@ impl TryFrom<JsonForm> for Literals {
 }
 
 /// Returns the conjunctions that contain no other, without duplicates, the shortest first.
-pub fn absorb(cuts: impl IntoIterator<Item = Literals>) -> Vec<Literals> {
+pub(crate) fn absorb(cuts: impl IntoIterator<Item = Literals>) -> Vec<Literals> {
     super::set::minimal(cuts.into_iter().map(Literals::elements))
         .into_iter()
         .map(Literals::from_elements)

@@ -84,7 +84,7 @@ impl OrientedEvaluator<'_, '_> {
     ///
     /// # Errors
     /// See [`StopReason`].
-    pub fn evaluate_all(&mut self, sets: &[Set]) -> Result<(), StopReason> {
+    pub(crate) fn evaluate_all(&mut self, sets: &[Set]) -> Result<(), StopReason> {
         (0..sets.len()).try_for_each(|n| self.evaluate(sets[n], &sets[n + 1..]).map(drop))
     }
 

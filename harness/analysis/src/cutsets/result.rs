@@ -30,9 +30,6 @@ pub struct Cut {
     pub support: Vec<CellFinding>,
     /// The literals without which no cell was found to be safe. The cut set may be smaller.
     pub unproven: Literals,
-    /// Always null. The JSON format has this key for compatibility.
-    #[serde(default)]
-    pub confirmation: (),
 }
 
 /// Whether new seeds give the expected verdict.

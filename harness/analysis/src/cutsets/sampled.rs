@@ -30,7 +30,6 @@ pub trait Sampler {
     fn run(&mut self, batch: &[(Set, u64)]) -> Result<Vec<bool>, StopReason>;
 
     /// As [`Sampler::run`], for a sampler whose runs can be inconclusive.
-    #[doc(hidden)]
     fn verdicts(&mut self, batch: &[(Set, u64)]) -> Result<Vec<Verdict>, StopReason> {
         let verdict = |failed| if failed { Verdict::Fail } else { Verdict::Safe };
         Ok(self.run(batch)?.into_iter().map(verdict).collect())

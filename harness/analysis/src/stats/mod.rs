@@ -10,11 +10,11 @@
 
 pub mod benjamini_hochberg;
 pub mod interval;
-pub mod mcnemar;
+pub(crate) mod mcnemar;
 pub mod ratio;
 pub mod sign_flip;
-pub mod sprt;
-pub mod survival;
+pub(crate) mod sprt;
+pub(crate) mod survival;
 
 pub use benjamini_hochberg::benjamini_hochberg;
 pub use interval::{Interval, wilson};

@@ -23,7 +23,6 @@ pub enum Verdict {
 
 impl Verdict {
     /// Returns whether it is a failure, or `None` if it is evidence for nothing.
-    #[doc(hidden)]
     pub fn failed(self) -> Option<bool> {
         (self != Verdict::Undetermined).then_some(self == Verdict::Fail)
     }
@@ -101,7 +100,7 @@ impl Sprt {
 
     /// Returns the minimal number of further runs before any verdict is possible. They can be
     /// executed at once without an unnecessary run. Returns 0 after a verdict.
-    pub fn min_further_runs(&self, hits: u64, runs: u64) -> u64 {
+    pub(crate) fn min_further_runs(&self, hits: u64, runs: u64) -> u64 {
         if self.verdict(hits, runs).is_some() {
             return 0;
         }

@@ -175,7 +175,7 @@ impl Request {
     }
 
     /// Whether the request has the same effect and answer in every state.
-    pub fn ignores_state(&self, answer: Option<&Answer>) -> bool {
+    pub(crate) fn ignores_state(&self, answer: Option<&Answer>) -> bool {
         let ignores = |step: &Step| match step {
             Step::Put(..) => true,
             Step::Delete(_) => answer.is_none(),
@@ -185,7 +185,7 @@ impl Request {
     }
 
     /// Whether the request touches a single key.
-    pub fn is_single_key(&self) -> bool {
+    pub(crate) fn is_single_key(&self) -> bool {
         let mut named = self.named();
         let first = named.next();
         self.ranges().next().is_none() && named.all(|key| Some(key) == first)
@@ -193,7 +193,7 @@ impl Request {
 
     /// Returns how many pairs of the answer differ from the state. The search first tries the
     /// transitions that lead closer to a state that explains the answer.
-    pub fn distance(&self, state: &State, answer: &Answer) -> usize {
+    pub(crate) fn distance(&self, state: &State, answer: &Answer) -> usize {
         let pairs = answer.replies.iter().filter_map(|reply| match reply {
             Reply::Got(pairs) => Some(pairs),
             _ => None,
@@ -202,7 +202,7 @@ impl Request {
     }
 
     /// Returns the pairs that the request can write.
-    pub fn puts(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    pub(crate) fn puts(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         self.success.iter().chain(&self.failure).filter_map(|step| match step {
             Step::Put(key, value) => Some((key, value)),
             Step::Delete(_) | Step::Get(_) => None,
@@ -218,7 +218,7 @@ impl Request {
     }
 
     /// Whether both requests touch a common key.
-    pub fn shares_key_with(&self, other: &Request) -> bool {
+    pub(crate) fn shares_key_with(&self, other: &Request) -> bool {
         let touches = |request: &Request, key: &Bytes| {
             request.named().any(|named| named == key)
                 || request.ranges().any(|range| range.contains(key))
@@ -230,7 +230,12 @@ impl Request {
 
     /// Whether the answer can depend on `key` having `value`, or on its absence if `value` is
     /// `None`.
-    pub fn may_require(&self, answer: Option<&Answer>, key: &Bytes, value: Option<&Bytes>) -> bool {
+    pub(crate) fn may_require(
+        &self,
+        answer: Option<&Answer>,
+        key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> bool {
         if self.compare.iter().any(|compare| compare.key() == key) {
             return true;
         }

@@ -58,16 +58,12 @@ pub struct WorkerArgs {
     /// Restart a run that exceeds this wall-clock time. The command fails after three attempts
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = value_parsers::timeout)]
     worker_timeout: Duration,
-    /// Alias for --worker-timeout
-    #[arg(long, value_name = "DURATION", conflicts_with = "worker_timeout",
-          value_parser = value_parsers::timeout)]
-    timeout: Option<Duration>,
 }
 
 impl WorkerArgs {
     /// Returns the real time after which a worker is lost.
     pub fn timeout(&self) -> Duration {
-        self.timeout.unwrap_or(self.worker_timeout)
+        self.worker_timeout
     }
 
     /// Returns the number of parallel runs.

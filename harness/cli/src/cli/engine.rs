@@ -9,9 +9,7 @@ use super::request;
 use harness_explore::runs::{Execute, ExecuteFamily, ProgressReporter, RunCache, Runs};
 use harness_explore::sweep::pool;
 use harness_explore::workers::{Failure, Workers};
-use harness_scenario::internal::RunError;
-use harness_scenario::outcome::migration;
-use harness_scenario::{Outcome, Request};
+use harness_scenario::{Outcome, Request, RunError};
 use harness_world::Inspection;
 
 /// Executes a run in this process.
@@ -19,26 +17,29 @@ use harness_world::Inspection;
 pub enum Runner {
     /// The simulator.
     Simulator,
-    /// The function of another program. Its errors are strings.
-    Given(harness_scenario::Runner),
+    /// A function that simulates nothing.
+    #[cfg(test)]
+    Fake(fn(&Request) -> Result<Outcome, String>),
 }
 
 impl Runner {
     /// Executes a request on a new thread.
     pub fn execute(self, request: Request) -> Result<Outcome, RunError> {
-        let Runner::Given(runner) = self else {
-            return pool::execute_with(harness_world::try_run, request);
-        };
-        pool::execute(runner, request).map_err(migration::run_error)
+        match self {
+            Runner::Simulator => pool::execute(harness_world::run, request),
+            #[cfg(test)]
+            Runner::Fake(run) => pool::execute(run, request).map_err(RunError::Failed),
+        }
     }
 
-    /// As [`Runner::execute`], and looks inside the run if this is the simulator.
+    /// As [`Runner::execute`], and looks inside the run.
     pub fn inspect(self, request: Request, inspection: Inspection) -> Result<Outcome, RunError> {
         match self {
-            Runner::Given(_) => self.execute(request),
             Runner::Simulator => {
-                pool::execute_with(|it| harness_world::inspect(it, inspection), request)
+                pool::execute(|request| harness_world::inspect(request, inspection), request)
             }
+            #[cfg(test)]
+            Runner::Fake(_) => self.execute(request),
         }
     }
 }
@@ -62,25 +63,21 @@ impl Engine {
         Engine { execute, execute_family: None, luck_tries: None }
     }
 
-    /// Executes each run in a process of its own.
+    /// Executes runs in worker processes. Runs with a common beginning share a worker.
     pub fn of_workers(args: &WorkerArgs, cannot_run: CannotRun) -> Self {
-        let workers = workers(args);
-        Engine::new(Box::new(move |request| {
-            workers.execute_or_failure(request).map_err(|failure| {
-                cannot_run.fetch_or(matches!(failure, Failure::CannotRun(_)), Ordering::Relaxed);
-                failure.into_text()
-            })
-        }))
-    }
-
-    /// As [`Engine::of_workers`], but runs with a common beginning share a worker.
-    pub fn of_forking_workers(args: &WorkerArgs, cannot_run: CannotRun) -> Self {
-        let workers = workers(args);
+        let single = workers(args);
+        let forking = single.clone();
         Engine {
             execute_family: Some(Box::new(move |all, receive| {
-                workers.execute_family(all, receive)
+                forking.execute_family(all, receive)
             })),
-            ..Engine::of_workers(args, cannot_run)
+            ..Engine::new(Box::new(move |request| {
+                single.execute(request).map_err(|failure| {
+                    cannot_run
+                        .fetch_or(matches!(failure, Failure::CannotRun(_)), Ordering::Relaxed);
+                    failure.into_text()
+                })
+            }))
         }
     }
 

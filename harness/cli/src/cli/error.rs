@@ -1,8 +1,7 @@
 //! Errors of the command line and their exit codes.
 
 use harness_explore::workers::Failure;
-use harness_scenario::internal::RunError;
-use harness_scenario::{FindError, SettingsError};
+use harness_scenario::{FindError, RunError, SettingsError};
 
 /// Wrong usage (exit status 2) or a failure (1).
 #[derive(Debug)]

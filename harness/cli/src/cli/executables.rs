@@ -10,8 +10,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use harness_env::Lock;
-use harness_scenario::escape;
-use harness_scenario::internal::given_programs;
+use harness_scenario::{escape, given_programs};
 use harness_world::Execution;
 
 /// The most files that are listed for each kind of difference. Later ones are usually consequences.

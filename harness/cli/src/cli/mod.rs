@@ -29,7 +29,7 @@ mod search_luck;
 mod signals;
 #[cfg(test)]
 mod tests;
-pub mod value_parsers;
+mod value_parsers;
 
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
@@ -42,19 +42,8 @@ use commands::{
 use engine::{CannotRun, Engine, Runner};
 use error::CliError;
 
-pub use crate::former_paths::in_cli::*;
-
-/// Runs the program with the arguments of the process. `runner` executes a run in this process.
-pub fn main(runner: harness_scenario::Runner) -> ExitCode {
-    main_with(Runner::Given(runner), Engine::of_workers)
-}
-
-/// As [`main`] with the simulator as `runner`. Only then can workers fork in the middle of a run.
-pub fn main_with_simulator() -> ExitCode {
-    main_with(Runner::Simulator, Engine::of_forking_workers)
-}
-
-fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> ExitCode {
+/// Runs the program with the arguments of the process.
+pub fn main() -> ExitCode {
     if let Ok(size) = rustix::termios::tcgetwinsize(std::io::stdout())
         && size.ws_col > 0
     {
@@ -62,13 +51,14 @@ fn main_with(runner: Runner, engine: fn(&WorkerArgs, CannotRun) -> Engine) -> Ex
     }
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
-    let status = dispatch(arguments, runner, engine).unwrap_or_else(|error| {
-        error.print();
-        if error.code() != 0 && words.get(1).is_some_and(|word| word == "test") {
-            test::junit::replace_earlier(&words, &error.text());
-        }
-        error.code()
-    });
+    let status =
+        dispatch(arguments, Runner::Simulator, Engine::of_workers).unwrap_or_else(|error| {
+            error.print();
+            if error.code() != 0 && words.get(1).is_some_and(|word| word == "test") {
+                test::junit::replace_earlier(&words, &error.text());
+            }
+            error.code()
+        });
     ExitCode::from(status.max(output::report_deferred()))
 }
 

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 
 use super::commands::export::args::ExportCommand;
 use super::commands::{Cli, Command};
-use harness_scenario::internal::given_programs::PREFIX;
+use harness_scenario::given_programs::PREFIX;
 
 const OPTION: &str = "program";
 

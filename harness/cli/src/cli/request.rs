@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::args::RunOptions;
 use super::error::CliError;
-use harness_scenario::internal::given_programs;
+use harness_scenario::given_programs;
 use harness_scenario::recipe::{Change, RecipeError};
 use harness_scenario::{self as scenario, Request, Scenario, Settings};
 use harness_world as world;
@@ -88,10 +88,8 @@ pub fn request(
         scenario.parse_until(text).map_err(|why| CliError::Usage(format!("--until {text}: {why}")))
     });
     let until = until.transpose()?;
-    let has_set = options
-        .set
-        .iter()
-        .any(|it| !it.starts_with(harness_scenario::internal::given_programs::PREFIX));
+    let has_set =
+        options.set.iter().any(|it| !it.starts_with(harness_scenario::given_programs::PREFIX));
     let origin = if has_set { "--set" } else { scenario.found_by.as_str() };
     world::check_capacity(scenario, &settings)
         .map_err(|why| CliError::Combination { origin: origin.to_owned(), why })?;

@@ -75,10 +75,10 @@ impl RunCost {
             clients.map(|one| f64::from(one.count) / one.pause.as_secs_f64().max(0.001)).sum();
         let requests = (journeys + clients) * simulated;
         let machines = match scenario.world {
-            SystemKind::KUBERNETES => {
+            SystemKind::Kubernetes => {
                 WORKER * settings.number("workers") + SERVICE * settings.number("services")
             }
-            SystemKind::STANDALONE => 0.0,
+            SystemKind::Standalone => 0.0,
         };
         let members =
             if scenario.has_real_etcd(settings) { scenario.cluster.etcd_members } else { 0 };

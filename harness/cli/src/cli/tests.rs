@@ -11,6 +11,8 @@ use super::*;
 use harness_scenario::outcome::{Event, digest_trace, fixtures};
 use harness_scenario::{Outcome, Request};
 
+type FakeRun = fn(&Request) -> Result<Outcome, String>;
+
 /// A runner without a simulation: three events whose text contains the seed.
 fn stand_in(request: &Request) -> Result<Outcome, String> {
     let mut outcome = fixtures::outcome(request);
@@ -52,7 +54,7 @@ fn folder(name: &str) -> PathBuf {
 fn anatomy(arguments: &[&str]) -> Result<u8, CliError> {
     let all: Vec<OsString> =
         std::iter::once("anatomy").chain(arguments.iter().copied()).map(OsString::from).collect();
-    dispatch(all, Runner::Given(stand_in), stand_in_engine)
+    dispatch(all, Runner::Fake(stand_in), stand_in_engine)
 }
 
 #[test]
@@ -95,7 +97,7 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         (&["fuzz", "--target", "awful"], "allowed: degraded, partial, total, data-loss"),
         (&["fuzz", "ordinary-dy"], "did you mean `ordinary-day`?"),
         (&["report", "--run", "monzo", "-o", "x"], "allowed: monzo-2017"),
-        (&["report", "-o", "x", "--lattice", "nowhere"], "--cutsets nowhere: "),
+        (&["report", "-o", "x", "--cutsets", "nowhere"], "--cutsets nowhere: "),
         (
             &["export", "trace", "-o", "x.txt"],
             "--out x.txt: the name must end in .pftrace or .json",
@@ -106,25 +108,6 @@ fn wrong_usage_is_an_error_with_its_place_and_the_allowed_values() {
         let error = anatomy(arguments).expect_err(expected);
         assert_eq!(error.code(), 2, "{arguments:?}");
         assert!(error.text().contains(expected), "{arguments:?}: {}", error.text());
-    }
-}
-
-#[test]
-fn earlier_names_of_commands_and_options_stay_valid() {
-    let commands: [&[&str]; 7] = [
-        &["lattice", "--force", "a", "--scrutiny", "corners", "--fresh", "1"],
-        &["lattice", "--timing", "--out", "x"],
-        &["league", "--out", "x"],
-        &["hunt", "--out", "x"],
-        &["explain", "--pairs", "1", "--timing", "--out", "x"],
-        &["cover", "--runs", "x"],
-        &["report", "-o", "x", "--lattice", "x", "--league", "x"],
-    ];
-    for arguments in commands {
-        let all = std::iter::once("anatomy").chain(arguments.iter().copied());
-        if let Err(error) = Cli::try_parse_from(all) {
-            panic!("{error}");
-        }
     }
 }
 
@@ -160,22 +143,21 @@ fn outcome_and_events_are_written_as_json() {
 
 #[test]
 fn exit_status_is_1_after_a_violation() {
-    let violated: harness_scenario::Runner = |request| {
+    let violated: FakeRun = |request| {
         let mut outcome = fixtures::outcome(request);
         outcome.violations.push(harness_scenario::outcome::Violation::default());
         Ok(outcome)
     };
     let arguments = ["anatomy", "run", "--quiet"].map(OsString::from).to_vec();
-    assert_eq!(dispatch(arguments, Runner::Given(violated), stand_in_engine).expect("a run"), 1);
+    assert_eq!(dispatch(arguments, Runner::Fake(violated), stand_in_engine).expect("a run"), 1);
 }
 
 #[test]
 fn exit_status_is_1_if_the_system_cannot_be_built() {
-    let broken: harness_scenario::Runner =
-        |_| Err("no room, so it cannot run a real program".to_owned());
+    let broken: FakeRun = |_| Err("no room, so it cannot run a real program".to_owned());
     let arguments = ["anatomy", "run"].map(OsString::from).to_vec();
     assert_eq!(
-        dispatch(arguments, Runner::Given(broken), stand_in_engine).expect_err("no run").code(),
+        dispatch(arguments, Runner::Fake(broken), stand_in_engine).expect_err("no run").code(),
         1
     );
 }
@@ -185,10 +167,10 @@ fn report_checks_all_its_files_before_the_run() {
     let folder = folder("files");
     let page = folder.join("report.html").to_string_lossy().into_owned();
     let missing = folder.join("missing/file").to_string_lossy().into_owned();
-    let never: harness_scenario::Runner = |_| panic!("the run started");
+    let never: FakeRun = |_| panic!("the run started");
     for option in ["--picture", "--markdown"] {
         let arguments = ["anatomy", "report", "-o", &page, option, &missing].map(OsString::from);
-        let result = dispatch(arguments.to_vec(), Runner::Given(never), stand_in_engine);
+        let result = dispatch(arguments.to_vec(), Runner::Fake(never), stand_in_engine);
         let error = result.expect_err("the folder does not exist");
         assert!(error.text().contains(option), "{}", error.text());
     }
@@ -420,7 +402,7 @@ fn covering_array_contains_no_forbidden_combination() {
 #[test]
 fn verify_succeeds_if_both_processes_give_the_same_run() {
     let pairs =
-        verify::compare(&fixtures::request(), vec![0, 1], 2, Runner::Given(stand_in), &stand_in);
+        verify::compare(&fixtures::request(), vec![0, 1], 2, Runner::Fake(stand_in), &stand_in);
     assert!(pairs.len() == 2 && pairs.iter().all(|pair| pair.equal), "{pairs:?}");
 }
 
@@ -431,8 +413,7 @@ fn verify_prints_the_first_event_that_differs_between_the_processes() {
         stand_in(&other)
     };
     let verify::Pair { text: page, equal: same, .. } =
-        verify::compare(&fixtures::request(), vec![4], 2, Runner::Given(stand_in), &apart)
-            .remove(0);
+        verify::compare(&fixtures::request(), vec![4], 2, Runner::Fake(stand_in), &apart).remove(0);
     assert!(!same);
     assert!(page.contains("first different event: number 1"), "{page}");
     assert!(
@@ -446,8 +427,7 @@ fn verify_prints_the_first_event_that_differs_between_the_processes() {
 fn verify_prints_the_error_of_a_failed_process() {
     let apart = |_: &Request| Err("no second process".to_owned());
     let verify::Pair { text: page, equal: same, .. } =
-        verify::compare(&fixtures::request(), vec![4], 2, Runner::Given(stand_in), &apart)
-            .remove(0);
+        verify::compare(&fixtures::request(), vec![4], 2, Runner::Fake(stand_in), &apart).remove(0);
     assert!(!same);
     assert_eq!(page, "seed 4: no second process\n");
 }
@@ -481,7 +461,7 @@ fn every_command_with_a_result_writes_it_as_json_to_a_file() {
         ("merge ./rows -o ./merged", "/runs", "1"),
         ("verify --seeds 2 --worker-timeout 1m", "/seeds/1/equal", "true"),
         ("explain --seed 3 --cache ./cache", "/format", "1"),
-        ("cutsets --factors linkerd --cache ./cache --timeout 1m", "/target", r#""total""#),
+        ("cutsets --factors linkerd --cache ./cache --worker-timeout 1m", "/target", r#""total""#),
         ("compare --seeds 2 --cache ./cache", "/seeds", "[0,1]"),
         ("cover --seed 5 --cache ./cache", "/seed", "5"),
         ("report quiet-etcd -o ./page.html", "/scenario", r#""quiet-etcd""#),

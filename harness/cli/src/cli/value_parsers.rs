@@ -112,16 +112,9 @@ pub fn timeout(text: &str) -> Result<Duration, String> {
 
 /// Parses how thoroughly a search looks for undeclared barriers.
 pub fn barrier_search(text: &str) -> Result<BarrierSearch, String> {
-    // The second names are those of earlier releases.
-    const NAMES: [[&str; 2]; 4] = [
-        ["minimal", "corners"],
-        ["cut-sets", "cuts"],
-        ["safe-sets", "neighbours"],
-        ["exhaustive", "every"],
-    ];
-    let found = NAMES.iter().position(|names| names.contains(&text.to_lowercase().as_str()));
-    let found = found.map(|n| BarrierSearch::ALL[n]);
-    found.ok_or_else(|| suggest::allowed(text, NAMES.map(|[name, _]| name)))
+    const NAMES: [&str; 4] = ["minimal", "cut-sets", "safe-sets", "exhaustive"];
+    let found = NAMES.iter().position(|name| name.eq_ignore_ascii_case(text));
+    found.map(|n| BarrierSearch::ALL[n]).ok_or_else(|| suggest::allowed(text, NAMES))
 }
 
 /// Parses a severity above `ok`.

@@ -207,11 +207,11 @@ fn wrong_usage_is_rejected_with_its_place_and_the_allowed_values() {
         &["report", "--run", &small, "-o", "/nowhere/at/all"],
         &["--out /nowhere/at/all"],
     );
-    let empty = ["report", "--run", &small, "-o", &page, "--lattice"];
+    let empty = ["report", "--run", &small, "-o", &page, "--cutsets"];
     let root = folder.path("");
     let in_folder = [&empty[..], &[root.as_str()]].concat();
     assert_rejected(&in_folder, &["--cutsets", "no lattice-*.json file", "`anatomy cutsets`"]);
-    let league = ["report", "--run", &small, "-o", &page, "--league", "/nowhere"];
+    let league = ["report", "--run", &small, "-o", &page, "--comparison", "/nowhere"];
     assert_rejected(&league, &["--comparison /nowhere/league.json", "`anatomy compare`"]);
     assert!(!folder.0.path().join("report.html").exists(), "the report is not created");
 

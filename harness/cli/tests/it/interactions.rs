@@ -75,7 +75,7 @@ fn unhealthy_scenario_and_wrong_options_have_status_2() {
     for (option, expected) in [
         ("--set=power-loss=on", "unhealthy without injected faults: its severity is at least"),
         ("--only=kil", "did you mean `kill`?"),
-        ("--fail-on=new", "--against"),
+        ("--fail-on=worse", "--against"),
         ("--against=missing.json", "--against missing.json"),
         (&format!("--against={}", folder.path("other.json")), "not a result of"),
         (&format!("--junit={small}"), "refusing to overwrite"),
@@ -124,7 +124,7 @@ fn finding_gets_a_role_and_a_fix_and_the_check_follows_the_manifests() {
     assert!(folder.read(finding["file"].as_str().expect("a path")).contains("embeds a copy"));
     assert!(folder.read("junit.xml").contains(r#"tests="2" failures="1""#));
 
-    let same = search(&folder, &format!("{drains} --against weak --fail-on new"), "same", 0);
+    let same = search(&folder, &format!("{drains} --against weak"), "same", 0);
     assert_eq!(same["weaknesses"][0]["status"], "still-failing");
     assert_eq!(same["weaknesses"][0]["loss_before"], finding["loss"]);
     assert_eq!(same["rechecked"][0]["reason"], "api has no ready pod");
@@ -134,7 +134,7 @@ fn finding_gets_a_role_and_a_fix_and_the_check_follows_the_manifests() {
     assert_eq!(fixed["rechecked"][0]["status"], "fixed");
 
     replace(&folder, "fragile-shop.yaml", "replicas: 2 # fixed", "replicas: 1");
-    let options = format!("{drains} --against fixed --fail-on new --no-fixes");
+    let options = format!("{drains} --against fixed --fail-on any --no-fixes");
     let broken = search(&folder, &options, "broken", 1);
     assert_eq!(broken["weaknesses"][0]["status"], "new");
     assert_eq!(broken["weaknesses"][0]["fix"], Value::Null);
@@ -179,8 +179,7 @@ fn blocked_drain_is_not_fixed_and_an_older_weakness_is_not_new() {
     let budget = "---\n{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: api},
         spec: {minAvailable: 1, selector: {matchLabels: {app: api}}}}\n";
     folder.write("fragile-shop.yaml", &(folder.read("fragile-shop.yaml") + budget));
-    let now =
-        search(&folder, "--only rollout:api --no-fixes --against weak --fail-on new", "now", 0);
+    let now = search(&folder, "--only rollout:api --no-fixes --against weak", "now", 0);
     assert_eq!(now["rechecked"][0]["status"], "blocked");
     assert_eq!(now["weaknesses"][0]["status"], "still-failing");
 }
@@ -200,7 +199,7 @@ fn result_of_an_earlier_release_is_rechecked_but_cannot_show_what_is_new() {
     folder.write("other.toml", &folder.read("healthy.toml"));
     let other = folder.output(&check.replace("healthy.toml", "other.toml"), 0);
     assert!(other.contains("this result is for `healthy`, not `other`"), "{other}");
-    assert!(folder.output(&format!("{check} --fail-on new"), 2).contains("embeds no manifests"));
+    assert!(folder.output(&format!("{check} --fail-on worse"), 2).contains("embeds no manifests"));
     assert!(folder.read("xml").contains(r#"errors="1""#));
     assert!(folder.output(&format!("{check} --skip kill"), 2).contains("no candidate is selected"));
 }
@@ -219,7 +218,7 @@ fn stored_shop() -> Folder {
 #[ignore = "slow"]
 fn stored_result_with_manifests_shows_what_is_fixed() {
     let folder = stored_shop();
-    let check = "--only rollout:api --no-fixes --against against.json --fail-on new";
+    let check = "--only rollout:api --no-fixes --against against.json";
     assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
     replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
     assert_eq!(search(&folder, check, "fixed", 0)["rechecked"][0]["status"], "fixed");

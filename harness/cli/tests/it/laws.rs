@@ -8,7 +8,7 @@ fn first_random_scenarios_break_no_law() {
     let page = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{page}{}", String::from_utf8_lossy(&output.stderr));
     let rows: Vec<_> = page.lines().skip(3).map(|row| row.split_whitespace().take(2)).collect();
-    assert_eq!(rows.len(), harness_explore::laws::Law::ALL.len() + 7, "{page}");
+    assert_eq!(rows.len(), harness_explore::laws::Law::ALL.len() + 5, "{page}");
     for mut row in rows {
         assert_ne!(row.next(), Some("0"), "a law applied to no scenario: {page}");
         assert_eq!(row.next(), Some("0"), "{page}");

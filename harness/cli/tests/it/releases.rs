@@ -1,9 +1,5 @@
-//! Files and programs of earlier releases. Each folder has scenario files for a release and the
-//! outcomes that its `anatomy run --json` wrote; `traces` has their digest traces. Never edit them.
-
-mod first_program;
-
-use std::process::Command;
+//! Files of earlier releases. Each folder has scenario files for a release and the
+//! outcomes that its `anatomy run --json` wrote. Never edit them.
 
 use anatomy_lab::Outcome;
 use serde_json::Value;
@@ -140,36 +136,8 @@ fn exported_history_has_the_operations_of_earlier_releases() {
 }
 
 #[test]
-fn replay_with_the_digest_of_an_earlier_release_names_the_builds() {
-    let state = format!("{}/earlier-traces", env!("CARGO_TARGET_TMPDIR"));
-    std::fs::create_dir_all(&state).expect("a folder");
-    for release in RELEASES {
-        let old = Outcome::from_json(&read(&format!("{release}/etcd.json"))).expect("an outcome");
-        let trace = format!("{}.trail", old.digest);
-        std::fs::copy(format!("{FOLDER}/traces/{trace}"), format!("{state}/{trace}"))
-            .expect("a copy");
-        // Another seed, because a later build may repeat the run exactly.
-        let output = Command::new(env!("CARGO_BIN_EXE_anatomy"))
-            .args(["replay", &format!("{FOLDER}/{release}/etcd.toml"), "--seed", "1"])
-            .args(["--digest", &old.digest])
-            .env("ANATOMY_STATE", &state)
-            .output();
-        let page = String::from_utf8(output.expect("the program starts").stdout).expect("text");
-        assert!(page.contains("the builds differ: this is"), "{page}");
-        assert!(!page.contains("determinism"), "{page}");
-    }
-}
-
-#[test]
-fn earlier_name_of_an_act_and_path_of_a_scenario_stay_valid() {
-    let output = anatomy(&["check", "scenarios/etcd-chaos.toml", "--until", "harm"]);
+fn earlier_path_of_a_scenario_stays_valid() {
+    let output = anatomy(&["check", "scenarios/etcd-chaos.toml"]);
     assert!(output.status.success(), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stderr).contains("using the built-in `etcd-chaos`"));
-    let scenario = anatomy_lab::scenario::find("etcd-chaos").expect("a built-in scenario");
-    assert_eq!(scenario.act("harm").map(|act| act.name.as_str()), Some("chaos"));
-}
-
-#[test]
-fn program_for_the_first_library_still_runs() {
-    first_program::main(&format!("{FOLDER}/761d643/etcd.toml")).expect("the program succeeds");
 }

@@ -5,7 +5,6 @@
 
 mod test_command;
 
-use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,7 +13,6 @@ use serde_json::Value;
 use super::program::assert_rejected;
 use super::small::{Folder, parse, succeed};
 use harness_explore::response::policy;
-use harness_explore::runs::{Extent, RunCache, RunQuery, RunSummary};
 use harness_explore::sweep::{self, SweepLine};
 use harness_explore::workers::Question;
 use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
@@ -57,17 +55,10 @@ fn assert_whole(text: &str, opened: &impl serde::Serialize) {
     check("", &old, &serde_json::to_value(opened).expect("JSON"));
 }
 
-/// Checks that a result has every key of an earlier one, with the same type. Other programs read it.
-fn assert_same_keys(old: &Value, new: &Value, place: &str) {
-    assert_eq!(discriminant(old), discriminant(new), "{place}: {old} is now {new}");
-    match (old, new) {
-        (Value::Object(old), _) => old.iter().for_each(|(key, old)| {
-            assert_same_keys(old, &new[key], &format!("{place}/{key}"));
-        }),
-        (Value::Array(old), Value::Array(new)) => {
-            old.iter().zip(new).take(1).for_each(|(old, new)| assert_same_keys(old, new, place));
-        }
-        _ => {}
+/// Checks that a result has the keys that the manual documents. Other programs read them.
+fn assert_keys(result: &Value, keys: &str) {
+    for key in keys.split(' ') {
+        assert!(result.get(key).is_some(), "no `{key}` in {result}");
     }
 }
 
@@ -102,39 +93,13 @@ fn results_of_earlier_releases_open_whole_and_give_a_report() {
 }
 
 #[test]
-fn run_cache_of_earlier_releases_opens_whole_with_its_trace() {
-    let (folder, (_, scenario)) = (Folder::new("old-cache"), tiny());
-    std::fs::create_dir(folder.path("trails")).expect("a folder");
-    for release in RELEASES {
-        let text = read(stored(release).join("cache.rows"));
-        let rows = text.lines().map(|line| serde_json::from_str(line).expect("a row"));
-        let rows: Vec<RunSummary> = rows.collect();
-        let name = format!("tiny-{}-{release}.jsonl", scenario.text());
-        std::fs::write(folder.path(&name), &text).expect("a file");
-        let trail = folder.path(&format!("trails/{}.trail", rows[0].digest));
-        std::fs::copy(stored(release).join("first-run.trail"), &trail).expect("a file");
-        let cache = RunCache::open(folder.0.path(), &scenario, release).expect(release);
-        for (line, row) in text.lines().zip(&rows) {
-            let query = RunQuery::new(row.key.settings.clone(), row.seed, Extent::FullRun);
-            assert_whole(line, &*cache.find(&query).expect("a stored run"));
-        }
-        let trace = || cache.read_trace(&rows[0].digest);
-        assert_eq!(trace().expect(release).expect("a trace").len() as u64, rows[0].events);
-        std::fs::write(&trail, "{\"format\":2}\n").expect("a file");
-        assert!(trace().expect_err("a newer trace").contains("format 2, which is newer"));
-    }
-}
-
-#[test]
 fn rows_of_earlier_releases_are_resumed_and_merged() {
     let folder = Folder::new("old-rows");
     for release in RELEASES {
         let (text, copy) =
             (read(stored(release).join("sweep.rows")), folder.0.path().join(release));
         std::fs::write(&copy, &text).expect("a file");
-        let first: SweepLine =
-            serde_json::from_str(text.lines().next().expect("a row")).expect("a row");
-        let lines = sweep::open(&copy, &first.key).expect(release).lines;
+        let lines = sweep::open(&copy).expect(release).all;
         assert_eq!(lines.len(), 2);
         text.lines().zip(&lines).for_each(|(text, line)| assert_whole(text, line));
     }
@@ -203,7 +168,7 @@ fn stored_rows_of_a_range_open_whole_and_give_a_map() {
 
 #[test]
 #[ignore = "slow"]
-fn stored_odds_are_replaced_by_a_result_with_all_their_keys() {
+fn stored_odds_are_replaced_by_a_new_result() {
     for release in &RELEASES[2..] {
         let (folder, old) =
             (Folder::new("old-odds"), read(stored(&format!("{release}/odds.json"))));
@@ -220,12 +185,12 @@ fn stored_odds_are_replaced_by_a_result_with_all_their_keys() {
         ]);
         let new = read(folder.path("odds.json"));
         assert_ne!(old, new);
-        assert_same_keys(&parse(&old), &parse(&new), "odds");
+        assert_eq!(parse(&new)["format"], 1);
     }
 }
 
 #[test]
-fn stored_interactions_are_replaced_by_a_result_with_all_their_keys() {
+fn stored_interactions_are_replaced_by_a_new_result() {
     let options = "--only power-loss:etcd-1,pause:etcd-2 --gap 5s --window 30s --confirm 1 --top 1 --budget 2";
     for release in &RELEASES[5..] {
         let folder = Folder::new("old-interactions");
@@ -241,7 +206,7 @@ fn stored_interactions_are_replaced_by_a_result_with_all_their_keys() {
         let new = parse(&read(result));
         assert_ne!(parse(&old), new);
         assert!(new["findings"][0].is_object(), "{new}");
-        assert_same_keys(&parse(&old), &new, "interactions");
+        assert_keys(&new, "format weaknesses findings");
     }
 }
 

@@ -159,11 +159,14 @@ fn worker_that_hangs_is_named_with_its_seed() {
     let (small, out) = (folder.path("small.toml"), folder.path("out"));
     let sweep = ["sweep", &small, "--seeds", "4..5", "--out", &out];
     let output =
-        anatomy(&[&sweep[..], &["--through", "sleep 1000 #", "--timeout", "50ms"]].concat());
+        anatomy(&[&sweep[..], &["--through", "sleep 1000 #", "--worker-timeout", "50ms"]].concat());
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{message}");
     assert!(message.contains("seed 4: 3 workers returned no result"), "{message}");
     assert!(message.contains("`sleep 1000 # ") && message.contains("within 50ms"), "{message}");
-    assert_rejected(&[&sweep[..], &["--timeout", "0s"]].concat(), &["--timeout", "90s or 1h30m"]);
+    assert_rejected(
+        &[&sweep[..], &["--worker-timeout", "0s"]].concat(),
+        &["--worker-timeout", "90s or 1h30m"],
+    );
     assert_rejected(&[&sweep[..], &["--shard", "3/3"]].concat(), &["--shard", "for example 0/10"]);
 }

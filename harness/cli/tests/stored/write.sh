@@ -5,7 +5,7 @@
 # here and in ../releases. They must already have the inputs, with the keys that are new in the
 # release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml, fragile-shop.toml and the
 # files that they name here, and the scenarios bank, etcd, shop and machines there.
-# Needs curl, jq and python3.
+# Caches and digest traces are disposable, and have no samples. Needs curl, jq and python3.
 set -eu
 here=$(dirname "$(realpath "$0")")
 stored=$here/$2 releases=$here/../releases/$2 root=$here/../../../..
@@ -20,20 +20,12 @@ cp "$root/harness/scenario/builtin/policies/zone-loss-9.toml" "$stored/policies.
 
 for name in bank etcd shop machines; do anatomy run $name.toml --quiet --json "$releases/$name.json" || [ $? = 1 ]; done
 anatomy run machines.toml --quiet --history "$releases/history.json"
-trace=$(jq -r .digest "$releases/etcd.json").trail
-if git -C "$releases/../traces" ls-files --error-unmatch "$trace" &>/dev/null; then
-  echo "write.sh: an earlier release has the trace $trace; give etcd.toml another seed" >&2
-  exit 1
-fi
-cp "state/$trace" "$releases/../traces"
 
 anatomy explain tiny.toml --sealed=4 --cache explained
 anatomy cutsets tiny.toml --confirm-seeds 2 --cache results
 anatomy compare tiny.toml --seeds 0..2 --cache results
 anatomy fuzz etcd.toml --odds --seeds 0..20 --cache results
 cp explained/explanation.json results/{lattice-total,league,odds}.json "$stored"
-head -n 2 explained/*.jsonl > "$stored/cache.rows"
-cp "explained/trails/$(head -n 1 "$stored/cache.rows" | jq -r .digest).trail" "$stored/first-run.trail"
 
 anatomy sweep tiny.toml --seeds 0..2 --out sweep.rows
 anatomy cover tiny.toml --cache results --out cover.rows
@@ -48,6 +40,9 @@ anatomy interactions healthy.toml --only power-loss:etcd-1,pause:etcd-2 --gap 5s
 cp pairs/interactions/healthy/result.json "$stored/interactions.json"
 cp "$(jq -r '.cells[0].file' "$stored/interactions.json")" "$stored/pair.toml"
 anatomy interactions fragile-shop.toml --only rollout:api --window 40s --confirm 1 --cache pairs --json="$stored/against.json"
+sed s/Recreate/RollingUpdate/ fragile-shop.yaml > before.yaml
+anatomy interactions fragile-shop.toml --against before.yaml --fail-on worse --window 30s --confirm 1 --cache pairs --json="$stored/worse.json" || [ $? = 1 ]
+cp "$(jq -r 'first(.workloads[].experiments[].replay // empty) | split(" ")[2]' "$stored/worse.json")" "$stored/worse.toml"
 
 # A recipe with each kind of change, as a worker receives and answers it.
 anatomy sweep tiny.toml --seeds 1..2 --out recipe.jsonl --through "sh -c 'tee question | \"\$@\"' sh" \
@@ -59,7 +54,6 @@ anatomy test --json "$stored/test-error.json" --check 'objects.widget.all(it, tr
 anatomy test --json "$stored/test-passed.json" --schedules 1 --faults server-error -- python3 python/buckets.py
 anatomy test --json "$stored/test-replayed.json" --replay "server-error@POST cloud/buckets/sky"
 anatomy test --json "$stored/test-image.json" --config image.toml
-mkdir -p "$stored/cache" && cp cache/*/without-faults.json "$stored/cache" && cp cache/*/passed.jsonl "$stored/cache/passed.rows"
 anatomy test --json "$stored/test-accepted.json" --accept
 mv anatomy.accepted.toml "$stored"
 anatomy test --json "$stored/test-upgrade.json" --config upgrade.toml

@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::amount::{Amount, has_same_kills};
 use crate::runs::RunSummary;
-use harness_scenario::describe_duration;
-use harness_scenario::internal::lists;
 use harness_scenario::outcome::{State, StateClass, StateKind};
+use harness_scenario::{describe_duration, lists};
 
 /// The number of state kinds that one clause names.
 const KINDS_MAX: usize = 2;
@@ -20,7 +19,6 @@ const KINDS_MAX: usize = 2;
 /// How the run with two causes differs from the runs with one. Each list is in order of time, with
 /// failed requests last.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Mechanism {
     /// The harmful states that no other run has.
     pub only_with_both: Vec<State>,
@@ -32,7 +30,6 @@ pub struct Mechanism {
 
 /// A recovery from one cause that the run with both lacks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MissingRecovery {
     /// The recovery, in the run with one cause.
     pub state: State,
@@ -44,7 +41,6 @@ pub struct MissingRecovery {
 
 /// A state that is much larger with both causes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Amplified {
     /// Its first period in the run with both.
     pub state: State,

@@ -68,7 +68,6 @@ pub struct ButFor {
 
 impl ButFor {
     /// Returns the change as a value of `--set`.
-    #[doc(hidden)]
     pub fn setting(&self) -> String {
         format!("{}={}", self.factor, self.to)
     }
@@ -90,20 +89,13 @@ impl ButFor {
     }
 
     /// Returns whether the counterfactual is known not to have the failure.
-    #[doc(hidden)]
     pub fn passes(&self) -> bool {
         self.verdict() == Verdict::Safe
     }
 
     /// Returns the name of its severity, or `inconclusive`.
-    #[doc(hidden)]
     pub fn result_name(&self) -> &'static str {
         if self.verdict() == Verdict::Undetermined { "inconclusive" } else { self.severity.name() }
-    }
-
-    /// Returns whether the runs are identical.
-    pub fn is_identical(&self) -> bool {
-        self.first.is_none()
     }
 
     /// Returns whether the factor changes the severity only because the staff act differently.
@@ -181,20 +173,9 @@ fn best_level<'f>(
 }
 
 /// Leaves out each step of the run alone, unless [`but_for`] does so with its factor.
-///
-/// # Errors
-/// As [`Runs::execute`].
-pub fn but_for_steps(
-    runs: &Runs,
-    base: &RunSummary,
-    target: Severity,
-) -> Result<Vec<ButFor>, String> {
-    but_for_open_steps(runs, base, target, &[])
-}
-
-/// As [`but_for_steps`], given the results for the `factors`. If switching a factor off alters the rare
-/// event, omitting one of its steps would only repeat the race, so its steps are tested together.
-pub(crate) fn but_for_open_steps(
+/// `factors` has those results. If switching a factor off alters the rare event, omitting one of its
+/// steps would only repeat the race, so its steps are tested together.
+pub(crate) fn but_for_steps(
     runs: &Runs,
     base: &RunSummary,
     target: Severity,

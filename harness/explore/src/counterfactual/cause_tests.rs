@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::fixtures::Runner;
 use crate::fixtures::counterfactual::explained_by;
 use crate::fixtures::steps::{outcome, scenario};
 use crate::wording::Basis;
+use harness_scenario::Request;
 use harness_scenario::outcome::{Severity, Violation};
-use harness_scenario::{Request, Runner};
 
 fn explained(runner: Runner) -> Explanation {
     explained_by(Arc::new(scenario()), runner, |_| {})

@@ -23,7 +23,6 @@ const SIGNIFICANCE: f64 = 0.025;
 
 /// A removal that prevents the severity in this run, or a step that could not be removed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cause {
     /// The factor or step. Several are redundant: the severity remains unless all are removed.
     pub conditions: Vec<String>,
@@ -37,12 +36,10 @@ pub struct Cause {
     pub rare_event_differs: bool,
     /// The requests that still fail without them in the period of the outage, if these are more than a tenth of its
     /// failed requests.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<u64>,
     /// For a step: the factor that only sets a value of this step, if that factor is listed too.
     /// The two entries are one cause.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<String>,
     /// The other seeds, except those with an inconclusive run.

@@ -89,7 +89,6 @@ pub struct Explanation {
 
 /// One outage with its causes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct OutageCauses {
     /// The outage.
     #[serde(flatten)]
@@ -125,7 +124,6 @@ impl OutageCauses {
 
 /// The violations of one checker, with their causes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ViolationCauses {
     /// The first violation that the checker found.
     #[serde(flatten)]

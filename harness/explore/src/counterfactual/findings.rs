@@ -10,7 +10,6 @@ use harness_scenario::{Scenario, Step, describe_duration};
 
 impl Explanation {
     /// Returns the story as data. It is `None` for a healthy run and for files of earlier releases.
-    #[doc(hidden)]
     pub fn attribution(&self) -> Option<&Attribution> {
         self.story.first()?.attribution.as_deref()
     }
@@ -26,7 +25,7 @@ impl Explanation {
     }
 
     /// Returns the change that leaves out a step: its own, or else that of its factor.
-    pub fn removal_of(&self, step: &Step) -> Option<&ButFor> {
+    pub(crate) fn removal_of(&self, step: &Step) -> Option<&ButFor> {
         let switch = step.switch();
         let of_factor =
             |one: &&ButFor| Some(&one.factor) == step.factor.as_ref() && one.to == "off";

@@ -15,9 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::latent_kind::LatentKind;
 use super::role::Role;
-pub use crate::former_paths::in_latent_timeline::*;
 use crate::runs::RunSummary;
-use harness_scenario::internal::causes::{Graph, Records, recorded};
+use harness_scenario::causes::{Graph, Records, recorded};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::event_kind::{ALARM_RAISED, ETCD_LEADER, JOURNEY_FAILS};
 use harness_scenario::outcome::{
@@ -143,7 +142,6 @@ pub fn lasting_conditions(
 }
 
 /// As [`lasting_conditions`], with the entry that starts each condition.
-#[doc(hidden)]
 pub fn lasting_entries<'t>(
     scenario: &Scenario,
     timeline: &'t [TimelineEntry],

@@ -19,13 +19,13 @@ pub(crate) mod cause_search;
 pub mod causes;
 mod explanation;
 mod findings;
-pub mod latent_kind;
+pub(crate) mod latent_kind;
 pub mod latent_timeline;
 pub mod necessity;
 pub mod opposite_level;
 pub(crate) mod outages;
 pub(crate) mod own_factor;
-pub mod pinned_steps;
+pub(crate) mod pinned_steps;
 pub(crate) mod redundancy;
 pub mod removal;
 pub mod role;
@@ -38,11 +38,7 @@ mod cause_tests;
 #[cfg(test)]
 pub(crate) mod tests;
 
-#[doc(hidden)]
-pub use crate::attribution::{Attribution, ChangeRow, Interaction};
-#[doc(hidden)]
-pub use crate::causes::mechanism::{Amplified, Mechanism, MissingRecovery};
-pub use crate::former_paths::in_counterfactual::*;
 pub use causes::Cause;
-pub use explanation::{Explanation, OutageCauses, ViolationCauses};
+pub use explanation::Explanation;
+pub(crate) use explanation::OutageCauses;
 pub use role::Role;

@@ -8,7 +8,7 @@ use harness_scenario::{Factor, Scenario, Settings};
 
 /// Returns the level at which a factor is absent or, if it is absent already, the first level at
 /// which it is present. None for a factor with one level.
-pub fn other_level<'a>(factor: &'a Factor, settings: &Settings) -> Option<&'a str> {
+pub(crate) fn other_level<'a>(factor: &'a Factor, settings: &Settings) -> Option<&'a str> {
     let absent = absent_level(factor)?;
     if settings.level(&factor.name) == absent {
         factor.levels.iter().map(String::as_str).find(|level| *level != absent)
@@ -25,7 +25,7 @@ pub fn absent_level(factor: &Factor) -> Option<&str> {
 
 /// Returns the factors that can change alone, with their opposite levels. Settings that a
 /// constraint forbids are left out.
-pub fn flippable_factors<'r>(
+pub(crate) fn flippable_factors<'r>(
     runs: &'r Runs<'_>,
     settings: &Settings,
 ) -> Vec<(&'r Factor, &'r str)> {

@@ -10,8 +10,7 @@
 
 use crate::runs::RunSummary;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Action, Kind, Step};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Action, Kind, Scenario, Settings, Step};
 
 /// The steps of a factor that ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,11 @@
 
 use super::opposite_level;
 use crate::runs::{RunSummary, Runs};
-use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Act, Action, Factor, Kind, Scenario, Step};
+use harness_scenario::{Act, Action, Factor, FaultEffect, Kind, Scenario, Step};
 
 /// Returns the steps that can change a run, with their acts. A report changes nothing.
-pub fn removable_steps(scenario: &Scenario) -> impl Iterator<Item = (&Act, &Step)> {
+pub(crate) fn removable_steps(scenario: &Scenario) -> impl Iterator<Item = (&Act, &Step)> {
     let steps = scenario.acts.iter().flat_map(|act| act.steps.iter().map(move |step| (act, step)));
     steps.filter(|(_, step)| step.action != Action::Report)
 }
@@ -42,7 +41,7 @@ pub fn describe_action(action: &Action) -> String {
 }
 
 /// Describes a step: `14:00:20 ops: scale replicas=0 service=auth`.
-pub fn describe_step(scenario: &Scenario, act: &Act, step: &Step) -> String {
+pub(crate) fn describe_step(scenario: &Scenario, act: &Act, step: &Step) -> String {
     let at = scenario.calendar.offset_of(act.starts.plus(step.at));
     let (time, action) = (scenario.calendar.time_and_day(at), describe_action(&step.action));
     let factor = step.factor.as_ref().map_or(String::new(), |name| format!(" (part of {name})"));
@@ -55,7 +54,7 @@ pub fn describe_step(scenario: &Scenario, act: &Act, step: &Step) -> String {
 }
 
 /// Returns the kind that a factor of the step would have.
-pub fn kind_of(step: &Step) -> Kind {
+pub(crate) fn kind_of(step: &Step) -> Kind {
     match step.action {
         _ if step.symptom.is_some() => Kind::Human,
         Action::Fault(_) => Kind::Fault,

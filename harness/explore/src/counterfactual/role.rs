@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// What the change of a step or factor shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Role {
     /// Its removal prevents the severity.
     Cause,

@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::pinned_steps::{StepsTaken, steps_taken};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
-use harness_scenario::Factor;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Factor, Scenario, Settings};
 
 /// The effect of swapping two steps.
 #[derive(Clone, Debug, Serialize, Deserialize)]

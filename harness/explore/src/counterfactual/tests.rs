@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::windows::WindowSearch;
 use super::*;
+use crate::explain::Plan;
 use crate::fixtures::counterfactual::{explained, explained_by, stand_in, stand_in_with_an_order};
 use crate::fixtures::monzo;
 use crate::runs::RunSummary;
@@ -29,7 +30,7 @@ fn but_for_causes_of_the_synthetic_incident_are_found() {
             ("mesh-restart", Severity::Partial),
         ]
     );
-    let same = explanation.but_for.iter().filter(|one| one.is_identical());
+    let same = explanation.but_for.iter().filter(|one| one.first.is_none());
     let same: Vec<_> = same.map(|one| one.factor.as_str()).collect();
     assert_eq!(same, ["etcd-client", "leader-lock", "kubernetes", "standin"]);
 }

@@ -124,7 +124,7 @@ impl WindowSearch {
     }
 
     /// Records for each time of [`WindowSearch::next`] whether it leads to the severity.
-    pub fn record_results(&mut self, tried: &[(i64, bool)]) {
+    pub(crate) fn record_results(&mut self, tried: &[(i64, bool)]) {
         let ends_are_found = self.began && self.ends_are_found();
         for (time, leads) in tried.iter().copied() {
             if ends_are_found {

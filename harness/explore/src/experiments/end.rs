@@ -15,10 +15,9 @@ use crate::causes::mechanism::describe_states;
 use crate::counterfactual::outages::is_prolonged;
 use crate::runs::RunSummary;
 use crate::wording::Basis;
-use harness_scenario::internal::lists;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Reference, State, StateClass, StateKind};
-use harness_scenario::{Action, ChangeAction, describe_duration};
+use harness_scenario::{Action, ChangeAction, describe_duration, lists};
 
 /// An outage outlasts its trigger if it continues for this many seconds. Less is ordinary recovery.
 const TAIL_MIN: f64 = 30.0;

@@ -71,20 +71,25 @@ pub(super) fn shrinks_in(
 
 impl Failure<'_> {
     /// Whether one of its journeys can depend on the subject of `state`.
-    pub fn depends_on(&self, on: &Experiments, state: &State) -> bool {
+    pub(crate) fn depends_on(&self, on: &Experiments, state: &State) -> bool {
         let reaches = |journey: &str| on.calls.can_reach(&[&state.subject], journey);
         self.outage.is_none_or(|it| it.journeys.iter().any(|it| reaches(&it.name)))
     }
 
     /// Returns the buckets within `window` in which its journeys fail, with their failed requests.
-    pub fn failed_buckets(&self, run: &RunSummary, window: &Range<f64>) -> Vec<(i64, u64)> {
+    pub(crate) fn failed_buckets(&self, run: &RunSummary, window: &Range<f64>) -> Vec<(i64, u64)> {
         let journeys = self.outage.iter().flat_map(|it| &it.journeys);
         let buckets = journeys.filter_map(|it| run.failed.get(&it.name)).flatten();
         buckets.filter(|(start, _)| window.contains(&(*start as f64))).copied().collect()
     }
 
     /// Whether `other` has less than half of the failed requests within `window`.
-    pub fn halves_in(&self, on: &Experiments, other: &RunSummary, window: &Range<f64>) -> bool {
+    pub(crate) fn halves_in(
+        &self,
+        on: &Experiments,
+        other: &RunSummary,
+        window: &Range<f64>,
+    ) -> bool {
         let failed = |run| self.failed_buckets(run, window).iter().map(|it| it.1).sum::<u64>();
         2 * failed(other) < failed(on.base)
     }

@@ -10,7 +10,7 @@ use crate::causes::amount::Amount;
 use crate::runs::RunSummary;
 use crate::story::{Line, LineKind, timeline};
 use crate::wording::Basis;
-use harness_scenario::internal::causes::{Evidence, Graph, NodeId, StateId, StepId, recorded};
+use harness_scenario::causes::{Evidence, Graph, NodeId, StateId, StepId, recorded};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Link, State, StateClass, StateKind};
 

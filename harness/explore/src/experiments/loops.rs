@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::failure::{Failure, shrinks_in};
 use super::{Experiments, variant};
 use crate::causes::amount::Amount;
-use harness_scenario::internal::lists;
+use harness_scenario::lists;
 
 /// The number of states that are suppressed for one outage. Each costs a run.
 const CANDIDATES_MAX: usize = 6;

@@ -31,10 +31,9 @@ use crate::runs::{RunSummary, Runs};
 use crate::story::{self, Line, LineKind};
 use crate::wording::{Basis, Sentence, sentence};
 use findings::Findings;
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::causes::Graph;
+use harness_scenario::causes::Graph;
 use harness_scenario::outcome::State;
-use harness_scenario::{Scenario, Step};
+use harness_scenario::{Calls, Scenario, Step};
 pub(crate) use retests::Retests;
 
 /// The run to explain, and the means to repeat it with changes.

@@ -4,7 +4,7 @@ use super::Experiments;
 use super::failure::{Failure, TestedStep};
 use super::findings::Findings;
 use crate::attribution::Interaction;
-use crate::counterfactual::Mechanism;
+use crate::causes::mechanism::Mechanism;
 use crate::counterfactual::but_for::{ButFor, rare_event_differs};
 use crate::counterfactual::own_factor::step_of_factor;
 use crate::counterfactual::redundancy::apply;

@@ -7,7 +7,7 @@ use crate::counterfactual::Cause;
 use crate::counterfactual::but_for::ButFor;
 use crate::runs::RunSummary;
 use crate::story::describe_change;
-use harness_scenario::internal::lists;
+use harness_scenario::lists;
 use harness_scenario::outcome::Severity;
 
 /// Returns the failed requests of a whole run.

@@ -3,12 +3,13 @@
 use std::ops::Range;
 
 use crate::counterfactual::Explanation;
+use crate::fixtures::Runner;
 use crate::fixtures::{self, counterfactual::explained_by};
 use crate::story::{Line, LineKind};
 use crate::wording::Basis;
 use harness_scenario::outcome::StateKind::{self, *};
 use harness_scenario::outcome::{ActSpan, RunRecord, Sample, State, StepOutcome, TimelineEntry};
-use harness_scenario::{Action, ChangeAction, Outcome, Request, Runner, Scenario};
+use harness_scenario::{Action, ChangeAction, Outcome, Request, Scenario};
 
 const SCENARIO: &str = r#"
 title = "A timeout, a surge and a repair"

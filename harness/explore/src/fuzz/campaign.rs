@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use harness_env::Rng;
-use harness_scenario::internal::FaultEffect;
-use harness_scenario::internal::commands::DeclaredFault;
-use harness_scenario::{Action, FaultAction, ResolvedTarget, Scenario, Settings, Target};
+use harness_scenario::commands::DeclaredFault;
+use harness_scenario::{
+    Action, FaultAction, FaultEffect, ResolvedTarget, Scenario, Settings, Target,
+};
 
 use super::generators::{self, Generator, Steps};
 use super::profile::{Profile, Targets};

@@ -32,15 +32,15 @@ const FAULTS: &[Generator] = &[
         draw: |rng, scenario| {
             let on = member(rng, scenario).into();
             let fault = match scenario.world {
-                SystemKind::KUBERNETES => {
+                SystemKind::Kubernetes => {
                     FaultAction::DropConnections(ResolvedTarget::AllMasters.into(), on)
                 }
                 // The machine of the clients is no target. The member stays away, because it would
                 // reset the connections after a boot.
-                SystemKind::STANDALONE if scenario.cluster.etcd_members >= 3 => {
+                SystemKind::Standalone if scenario.cluster.etcd_members >= 3 => {
                     FaultAction::PowerOff(ResolvedTarget::Member(1).into())
                 }
-                SystemKind::STANDALONE => return None,
+                SystemKind::Standalone => return None,
             };
             Some(vec![(0.0, Action::Fault(fault))])
         },
@@ -77,7 +77,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::fuzz::Schedule;
+    use crate::fuzz::schedule::Schedule;
 
     #[test]
     fn faults_of_clients_are_drawn_only_with_a_setting_of_clients() {

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
-use harness_scenario::internal::ActionKind;
 use harness_scenario::{
-    Action, EtcdctlAction, FaultAction, FaultDuration, LossRate, ResolvedTarget, Scenario,
-    SystemKind, Target,
+    Action, ActionKind, EtcdctlAction, FaultAction, FaultDuration, LossRate, ResolvedTarget,
+    Scenario, SystemKind, Target,
 };
 
 use super::profile::{Profile, Targets};
@@ -39,9 +38,9 @@ impl Generator {
 pub fn of(scenario: &Scenario) -> Vec<&'static Generator> {
     let faults = machine_faults(scenario.world);
     let mut all: Vec<_> = match scenario.world {
-        SystemKind::KUBERNETES => KUBERNETES_OPERATIONS.iter().chain(faults).collect(),
-        SystemKind::STANDALONE if !scenario.has_etcd() => return faults.collect(),
-        SystemKind::STANDALONE => faults.chain(ETCD_OPERATIONS).collect(),
+        SystemKind::Kubernetes => KUBERNETES_OPERATIONS.iter().chain(faults).collect(),
+        SystemKind::Standalone if !scenario.has_etcd() => return faults.collect(),
+        SystemKind::Standalone => faults.chain(ETCD_OPERATIONS).collect(),
     };
     all.extend(super::client_generators::of(scenario));
     all.extend(super::platform_generators::of(scenario));
@@ -286,7 +285,7 @@ pub(super) fn member(rng: &mut Rng, scenario: &Scenario) -> ResolvedTarget {
 
 /// Draws any machine of the cluster.
 fn machine(rng: &mut Rng, scenario: &Scenario) -> Target {
-    if scenario.world == SystemKind::STANDALONE {
+    if scenario.world == SystemKind::Standalone {
         return member(rng, scenario).into();
     }
     let cluster = &scenario.cluster;
@@ -302,8 +301,8 @@ fn machine(rng: &mut Rng, scenario: &Scenario) -> Target {
 /// cluster.
 fn with_all_machines(scenario: &Scenario, fault: impl Fn(Target) -> FaultAction) -> Steps {
     let groups = match scenario.world {
-        SystemKind::STANDALONE => vec![ResolvedTarget::All],
-        SystemKind::KUBERNETES => {
+        SystemKind::Standalone => vec![ResolvedTarget::All],
+        SystemKind::Kubernetes => {
             scenario.cluster.zones.iter().cloned().map(ResolvedTarget::Zone).collect()
         }
     };

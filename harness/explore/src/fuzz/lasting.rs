@@ -95,13 +95,7 @@ impl<'p> LastingSearch<'p> {
     ///
     /// # Errors
     /// As [`fuzz_seed`](super::fuzz_seed).
-    pub fn fuzz_seed(&self, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-        self.fuzz_seed_until(seed, open, &|| false)
-    }
-
-    /// As [`LastingSearch::fuzz_seed`], with a time limit for shrinking.
-    #[doc(hidden)]
-    pub fn fuzz_seed_until(
+    pub fn fuzz_seed(
         &self,
         seed: u64,
         open: Open<'_, '_>,
@@ -156,7 +150,7 @@ impl<'p> LastingSearch<'p> {
             return Some(Failure::Checkers(losses().map(|one| one.checker.clone()).collect()));
         }
         let target = self.plan.target;
-        let lasts = row.final_severity? >= target && self.late_step(row).is_none();
+        let lasts = row.final_severity >= target && self.late_step(row).is_none();
         lasts.then_some(Failure::Lasting(target))
     }
 

@@ -12,7 +12,7 @@ mod attempts;
 mod campaign;
 mod client_generators;
 mod feasible;
-pub mod generators;
+pub(crate) mod generators;
 mod lasting;
 mod manifest_generators;
 pub mod odds;
@@ -30,12 +30,8 @@ mod tests;
 
 pub use lasting::LastingSearch;
 pub(crate) use real_programs::draw as draw_for_real_programs;
-pub use schedule::{Injection, Schedule};
-pub use search::{Failure, Finding, Open, Plan, SavedFinding, Search, check_baseline, fuzz_seed};
-#[doc(hidden)]
-pub use {
-    attempts::Attempt,
-    search::{fuzz_seed_after, fuzz_simple},
-    silent_exits::ExpectedExits,
-    simple::{SimpleSchedule, simple_schedules},
+pub use search::{
+    Failure, Finding, Plan, SavedFinding, Search, check_baseline, fuzz_seed, fuzz_simple,
 };
+pub use silent_exits::ExpectedExits;
+pub use simple::simple_schedules;

@@ -30,7 +30,6 @@ const WEIGHT_MIN: f64 = 1e-7;
 
 /// The probability of a failure.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Odds {
     /// The scenario's name.
     pub scenario: String,
@@ -43,7 +42,6 @@ pub struct Odds {
     /// The number of copies.
     pub copies: u64,
     /// The number of inconclusive runs. If there are any, `estimate` is only a lower bound.
-    #[doc(hidden)]
     pub inconclusive: u64,
     /// The first run with each kind of failure.
     pub examples: Vec<Example>,
@@ -54,7 +52,6 @@ pub struct Odds {
 
 /// A run that fails.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Example {
     /// The failure.
     #[serde(rename = "broken")]

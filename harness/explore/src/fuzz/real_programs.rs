@@ -135,7 +135,7 @@ pub(super) fn kinds(scenario: &Scenario, settings: &Settings) -> Vec<&'static Ge
         all.extend([&SPLIT, &FREEZE]);
     }
     let machines = scenario.cluster.etcd_members as usize + scenario.commands.machines.len();
-    if machines == 1 && scenario.world == SystemKind::STANDALONE {
+    if machines == 1 && scenario.world == SystemKind::Standalone {
         all.retain(|it| !it.profile.needs_peer);
     }
     let traps = [
@@ -193,7 +193,7 @@ pub(super) fn fit_into_act(steps: &mut generators::Steps, scenario: &Scenario) {
     }
 }
 
-/// As [`fuzz_seed_after`](super::fuzz_seed_after).
+/// As [`fuzz_seed`](super::fuzz_seed).
 pub(super) fn fuzz_seed(
     plan: &Plan,
     seed: u64,
@@ -285,7 +285,7 @@ fn with_functions(schedule: &Schedule, row: &RunSummary) -> Schedule {
 #[cfg(test)]
 mod tests {
     use harness_scenario::Source;
-    use harness_scenario::internal::{ActionClass, ActionKind as Kind};
+    use harness_scenario::{ActionClass, ActionKind as Kind};
 
     use super::*;
 
@@ -332,7 +332,7 @@ mod tests {
     #[test]
     fn schedules_fit_a_short_act_and_have_every_fault_of_machines() {
         let steps = schedules(TEXT).concat();
-        let faults = Kind::of(SystemKind::STANDALONE).filter(|it| it.class() == ActionClass::Fault);
+        let faults = Kind::of(SystemKind::Standalone).filter(|it| it.class() == ActionClass::Fault);
         let drawn = faults.filter(|it| !matches!(it, Kind::DropConnections | Kind::Chaos));
         let expected = drawn.chain([Kind::PowerOn, Kind::Trap]).map(|it| it.keyword().to_owned());
         assert_eq!(values(&steps, &[""], "action"), BTreeSet::from_iter(expected));
@@ -344,7 +344,7 @@ mod tests {
         let scenario = source.parse().expect("a valid scenario");
         let mut settings = scenario.defaults();
         set.iter().for_each(|it| settings.set(&scenario, it).expect("a valid setting"));
-        let name = |it: crate::fuzz::SimpleSchedule| {
+        let name = |it: crate::fuzz::simple::SimpleSchedule| {
             let name = format!("{} on {}", it.injection.kind, it.target.unwrap_or_default());
             Schedule { injections: vec![it.injection] }.apply_to(source, &scenario).expect(&name);
             name
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn built_in_scenarios_have_simple_schedules_only_with_a_real_program() {
-        let real = format!("{}etcd=/bin/sh", harness_scenario::internal::given_programs::PREFIX);
+        let real = format!("{}etcd=/bin/sh", harness_scenario::given_programs::PREFIX);
         for name in ["quiet-etcd", "ordinary-day"] {
             let source = harness_scenario::source(name).expect("it exists");
             assert!(simple(&source, &[]).is_empty());

@@ -75,7 +75,7 @@ impl Schedule {
     ///
     /// # Errors
     /// The new scenario is invalid.
-    pub fn apply_to(
+    pub(crate) fn apply_to(
         &self,
         source: &Source,
         scenario: &Scenario,

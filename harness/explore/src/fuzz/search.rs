@@ -14,9 +14,8 @@ use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_analysis::cutsets::StopReason;
 use harness_analysis::shrink::{Faults, shrink};
 use harness_analysis::stats::Verdict;
-use harness_scenario::Source;
 use harness_scenario::outcome::{Goal, Severity};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Scenario, Settings, Source};
 
 /// The input of a search.
 #[derive(Clone, Debug)]
@@ -58,41 +57,32 @@ pub struct Search {
     /// The number of runs that the search needed, including cached ones.
     pub runs: usize,
     /// The assertions of real programs that some run should meet.
-    #[doc(hidden)]
     #[serde(rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
     /// Why the operations of a schedule without a failure could not be checked.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
     /// Why a schedule without a failure is inconclusive.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inconclusive: Vec<String>,
     /// The scenario text of an inconclusive schedule.
-    #[doc(hidden)]
     #[serde(skip)]
     pub inconclusive_text: Option<String>,
     /// Its single fault, if the schedule is a simple one and was not drawn from the seed.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub simple: Option<SingleFault>,
     /// What became of the injections of the whole schedule.
-    #[doc(hidden)]
     #[serde(rename = "tried")]
     pub attempts: Vec<Attempt>,
     /// The checker and the identity of each violation of the finding. Equal failures have equal signatures.
-    #[doc(hidden)]
     #[serde(skip)]
     pub signature: BTreeSet<(String, String)>,
     /// The time of the finding's first violation, in seconds from the scenario's zero.
-    #[doc(hidden)]
     #[serde(skip)]
     pub violated_at: Option<f64>,
 }
 
 /// The fault of a simple schedule.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SingleFault {
     /// The kind of injection.
@@ -103,7 +93,6 @@ pub struct SingleFault {
 
 impl Search {
     /// Names the schedule: `seed 3` or `pause on leader`.
-    #[doc(hidden)]
     pub fn name(&self) -> String {
         match &self.simple {
             Some(SingleFault { kind, target: Some(target) }) => format!("{kind} on {target}"),
@@ -200,18 +189,12 @@ pub(super) fn execute(plan: &Plan, runs: &Runs, seed: u64) -> Result<Arc<RunSumm
 }
 
 /// Draws the schedule of a seed, runs it, and shrinks it if it fails. `open` must return caches for
-/// the same target severity, at which runs stop.
+/// the same target severity, at which runs stop. Kinds that had no effect in the `simple` schedules are
+/// not drawn, and failures that are known from there are not shrunk.
 ///
 /// # Errors
 /// As [`Runs::execute`], or the scenario with the schedule is invalid.
-pub fn fuzz_seed(plan: &Plan, seed: u64, open: Open<'_, '_>) -> Result<Search, String> {
-    fuzz_seed_after(plan, seed, &[], open, &|| false)
-}
-
-/// As [`fuzz_seed`], with the results of the simple schedules: kinds that had no effect there are not drawn, and
-/// failures that are known from there are not shrunk.
-#[doc(hidden)]
-pub fn fuzz_seed_after(
+pub fn fuzz_seed(
     plan: &Plan,
     seed: u64,
     simple: &[Search],
@@ -240,7 +223,6 @@ pub fn fuzz_seed_after(
 }
 
 /// Runs a simple schedule. `seed` must have passed [`check_baseline`], which shows that a finding is minimal.
-#[doc(hidden)]
 pub fn fuzz_simple(
     plan: &Plan,
     seed: u64,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness_env::Rng;
 use harness_env::rng::derive;
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::{
     Action, FaultAction, LossRate, ResolvedTarget, Scenario, Settings, SystemKind, Target,
 };
@@ -103,7 +103,7 @@ fn faults(scenario: &Scenario, target: &ResolvedTarget, length: f64) -> Vec<Faul
     // With Kubernetes, only etcd members have a disk.
     let has_disk = !matches!(target, ResolvedTarget::Machine(..));
     let disk = || match (scenario.world, target) {
-        (SystemKind::KUBERNETES, ResolvedTarget::All) => ResolvedTarget::AllMembers.into(),
+        (SystemKind::Kubernetes, ResolvedTarget::All) => ResolvedTarget::AllMembers.into(),
         _ => on(),
     };
     // Peers notice a frozen machine only through their TCP timeouts, so a failover takes longer.
@@ -146,7 +146,7 @@ fn targets(scenario: &Scenario) -> Vec<ResolvedTarget> {
             _ => {}
         }
     }
-    let has_kubernetes = scenario.world == SystemKind::KUBERNETES;
+    let has_kubernetes = scenario.world == SystemKind::Kubernetes;
     if has_kubernetes {
         targets.splice(..0, ["node", "master"].map(|kind| ResolvedTarget::Machine(kind, 1)));
     }

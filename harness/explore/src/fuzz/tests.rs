@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use proptest::prelude::*;
 
+use super::schedule::Schedule;
 use super::*;
+use crate::fixtures::Runner;
 use crate::runs::{RunCache, RunCounter, Runs};
-use harness_scenario::internal::{ActionClass, ActionKind};
 use harness_scenario::outcome::{Severity, Violation, fixtures};
 use harness_scenario::{self as scenario, Action, Kind};
-use harness_scenario::{Outcome, Request, Runner, Scenario};
+use harness_scenario::{ActionClass, ActionKind};
+use harness_scenario::{Outcome, Request, Scenario};
 
 /// The built-in scenarios without faults.
 const HEALTHY: [&str; 2] = ["ordinary-day", "quiet-etcd"];
@@ -76,9 +78,15 @@ impl Caches {
     }
 
     fn fuzz_seed(&self, plan: &Plan, seed: u64, runner: Runner) -> Result<Search, String> {
-        fuzz_seed(plan, seed, &|changed: &Arc<Scenario>, seed: u64| {
-            Ok(self.runs(&self.folder.join(seed.to_string()), changed, runner))
-        })
+        fuzz_seed(
+            plan,
+            seed,
+            &[],
+            &|changed: &Arc<Scenario>, seed: u64| {
+                Ok(self.runs(&self.folder.join(seed.to_string()), changed, runner))
+            },
+            &|| false,
+        )
     }
 }
 
@@ -163,12 +171,18 @@ fn interrupted_search_continues_in_the_middle_of_a_seed() {
     assert_eq!(whole.fuzz_seed(&plan, seed, stand_in), Ok(search.clone()));
     assert!(whole.count.executed() > 3, "enough runs to interrupt");
     let stopped = Caches::new();
-    let some = fuzz_seed(&plan, seed, &|changed: &Arc<Scenario>, seed: u64| {
-        if stopped.count.executed() >= 3 {
-            return Err("killed".to_owned());
-        }
-        Ok(stopped.runs(&stopped.folder.join(seed.to_string()), changed, stand_in))
-    });
+    let some = fuzz_seed(
+        &plan,
+        seed,
+        &[],
+        &|changed: &Arc<Scenario>, seed: u64| {
+            if stopped.count.executed() >= 3 {
+                return Err("killed".to_owned());
+            }
+            Ok(stopped.runs(&stopped.folder.join(seed.to_string()), changed, stand_in))
+        },
+        &|| false,
+    );
     assert_eq!((some, stopped.count.executed()), (Err("killed".to_owned()), 3));
     assert_eq!(stopped.fuzz_seed(&plan, seed, stand_in), Ok(search));
     assert_eq!(stopped.count.executed(), whole.count.executed(), "no run was repeated");

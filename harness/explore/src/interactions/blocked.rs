@@ -3,7 +3,7 @@
 //! They may lose no request, so they are no suspects. Each operation that outlasts the window is followed until it
 //! ends or gives up.
 
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::StepResult;
 use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
 use harness_scenario::{Action, ChangeAction};

@@ -2,9 +2,8 @@
 
 use std::cmp::Reverse;
 
-use harness_scenario::internal::lists::distinct;
-use harness_scenario::internal::{Calls, Hop};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::lists::distinct;
+use harness_scenario::{Calls, Hop, Scenario, Settings};
 
 /// How the journeys use a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use harness_env::Rng;
 use harness_env::rng::derive;
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::{
     Action, ChangeAction, EntryPoint, FaultAction, LossRate, ObjectAction, Programs,
     ResolvedTarget, Scenario, Selection, Settings, SystemKind,
@@ -218,7 +218,7 @@ pub(super) fn hyphenate(text: &str) -> String {
 /// Returns the routine operations on each service, journey and worker.
 fn operations(scenario: &Scenario) -> Vec<(String, Steps)> {
     let mut all = Vec::new();
-    if scenario.world != SystemKind::KUBERNETES {
+    if scenario.world != SystemKind::Kubernetes {
         return all;
     }
     let mut add = |kind: &str, action| all.push((kind.to_owned(), vec![(0.0, action)]));
@@ -264,7 +264,7 @@ fn faults(scenario: &Scenario, settings: &Settings) -> Vec<(String, Steps)> {
     // The generators do not read the factor that overrides the number of members.
     let mut resized = scenario.clone();
     let has_factor = scenario.factors.iter().any(|it| it.name == "members");
-    if has_factor && scenario.world == SystemKind::STANDALONE && scenario.has_etcd() {
+    if has_factor && scenario.world == SystemKind::Standalone && scenario.has_etcd() {
         let members = settings.level("members").parse();
         resized.cluster.etcd_members = members.unwrap_or(scenario.cluster.etcd_members);
     }
@@ -284,7 +284,7 @@ fn faults(scenario: &Scenario, settings: &Settings) -> Vec<(String, Steps)> {
         let draw = |seed| crate::fuzz::draw_for_real_programs(scenario, settings, seed).injections;
         all.extend((0..samples as u64).flat_map(draw).map(|it| (it.kind, it.steps)));
     }
-    let has_operations = scenario.world == SystemKind::KUBERNETES;
+    let has_operations = scenario.world == SystemKind::Kubernetes;
     all.retain(|(name, _)| !(has_operations && REPLACED.contains(&name.as_str())));
     all
 }

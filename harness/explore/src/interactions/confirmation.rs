@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use harness_scenario::escape;
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 
 use super::candidates::{Candidate, title};
 use super::check::{Base, Status};
@@ -14,7 +14,7 @@ use super::stage::Stage;
 use super::suspects::Suspect;
 use super::weakness::{Case, Fault, Weakness};
 use super::{diagnosis, roles};
-use crate::counterfactual::Mechanism;
+use crate::causes::mechanism::Mechanism;
 use crate::runs::{Extent, RunQuery, RunSummary};
 
 /// At most this many suspects of a group are repeated, and this many groups per requested finding.

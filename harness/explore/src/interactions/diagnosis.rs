@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::lists::{distinct, group_by};
+use harness_scenario::Calls;
+use harness_scenario::lists::{distinct, group_by};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{Reference, State, StateClass, StateKind};
 

@@ -1,6 +1,6 @@
 //! Reads the objects of a scenario, and puts other objects in their place.
 
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use harness_scenario::{Scenario, Source};
 use serde_json::{Value, json};
 use toml::Table;

@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::Severity;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use super::check::{Input, Recheck, Status};
 use super::fixes::Combination;
 use super::stage::Timing;
 use super::weakness::Weakness;
-use crate::counterfactual::Mechanism;
+use crate::causes::mechanism::Mechanism;
 use crate::runs::RunSummary;
 
 /// The share of the single losses that an excess must reach. Large losses vary this much by chance.

@@ -3,7 +3,6 @@
 //! Another seed or another manifest places the pods differently. A role follows them, and `node-1` does not.
 
 use harness_scenario::ResolvedTarget;
-use harness_scenario::internal::Placement;
 
 use super::candidates::{Candidate, first_target};
 use super::stage::Stage;
@@ -13,13 +12,13 @@ pub(super) fn aim(stage: &Stage, candidate: &Candidate, service: &str) -> Candid
     let mut aimed = candidate.clone();
     let Some(old) = first_target(stage, &candidate.steps[0].1) else { return aimed };
     let role = match old {
-        ResolvedTarget::Machine("node", _) => Placement::Node(service),
-        ResolvedTarget::Zone(_) => Placement::Zone(service),
+        ResolvedTarget::Machine("node", _) => ResolvedTarget::NodeOf(service.to_owned()),
+        ResolvedTarget::Zone(_) => ResolvedTarget::ZoneOf(service.to_owned()),
         _ => return aimed,
     };
     for (_, action) in &mut aimed.steps {
         if first_target(stage, action).as_ref() == Some(&old) {
-            *action.targets_mut().swap_remove(0) = role.target().into();
+            *action.targets_mut().swap_remove(0) = role.clone().into();
         }
     }
     aimed.role = Some(role.to_string());

@@ -1,6 +1,6 @@
 //! Narrows the candidates to those that the user asks for.
 
-use harness_scenario::internal::lists::{distinct, group_by};
+use harness_scenario::lists::{distinct, group_by};
 use harness_scenario::suggest;
 
 use super::candidates::{self, Candidate, Subject, hyphenate};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 
 use super::candidates::{Candidate, Subject};
 use super::diagnosis;

@@ -18,8 +18,8 @@ pub(super) const SERVICES: [&str; 3] = ["edge", "shop", "ledger"];
 /// up to two for a retransmission.
 const fn rest_seconds(system: SystemKind) -> u64 {
     match system {
-        SystemKind::KUBERNETES => 540,
-        SystemKind::STANDALONE => 300,
+        SystemKind::Kubernetes => 540,
+        SystemKind::Standalone => 300,
     }
 }
 
@@ -51,8 +51,8 @@ impl Case {
     pub fn draw(number: u64) -> Case {
         let mut draw = Draw::new(number);
         match draw.system {
-            SystemKind::KUBERNETES => draw.kubernetes(),
-            SystemKind::STANDALONE => draw.etcd(),
+            SystemKind::Kubernetes => draw.kubernetes(),
+            SystemKind::Standalone => draw.etcd(),
         }
         for (name, levels) in [
             ("reaction", &[0, 5, 30][..]),
@@ -76,10 +76,10 @@ impl Case {
 impl Draw {
     fn new(number: u64) -> Self {
         let mut rng = Rng::from_key(derive_n(derive(0, "random scenario"), number));
-        let system = if rng.chance(0.4) { SystemKind::KUBERNETES } else { SystemKind::STANDALONE };
+        let system = if rng.chance(0.4) { SystemKind::Kubernetes } else { SystemKind::Standalone };
         let zones = &["a", "b", "c"][..=rng.below(3) as usize];
         let sizes: &[u64] =
-            if system == SystemKind::KUBERNETES { &[1, 1, 3] } else { &[1, 2, 3, 3, 3, 4, 5] };
+            if system == SystemKind::Kubernetes { &[1, 1, 3] } else { &[1, 2, 3, 3, 3, 4, 5] };
         let members = *rng.pick(sizes).expect("there are sizes");
         let (masters, workers) = (1 + rng.below(2), 2 + rng.below(2));
         let (title, seed, zero) =
@@ -95,7 +95,7 @@ impl Draw {
         };
         file.insert("time-zero".into(), zero);
         let case = Case { file, set: Vec::new(), extra: None };
-        let has_platform = system == SystemKind::KUBERNETES && number % 2 == 1;
+        let has_platform = system == SystemKind::Kubernetes && number % 2 == 1;
         Draw { rng, case, system, zones, members, masters, workers, has_platform }
     }
 

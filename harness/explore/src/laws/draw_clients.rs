@@ -12,13 +12,13 @@ impl Draw {
             return;
         }
         let switches: &[(&str, &[&str])] = match self.system {
-            SystemKind::KUBERNETES => &[
+            SystemKind::Kubernetes => &[
                 ("etcd-keepalive", &["release", "on"]),
                 ("etcd-require-leader", &["release", "on", "off"]),
                 ("etcd-tls", &["off", "on"]),
                 ("etcd-client", &["grpc-1.7.5", "grpc-1.27"]),
             ],
-            SystemKind::STANDALONE => {
+            SystemKind::Standalone => {
                 &[("etcd-keepalive", &["off", "on"]), ("failed-client", &["replaced", "kept"])]
             }
         };

@@ -28,7 +28,7 @@ impl Draw {
                 rule.insert("for-each".into(), "machines.filter(m, m.name == 'etcd-1')".into());
                 "$(it.name)"
             }
-            1 if self.system == SystemKind::KUBERNETES => "node-1",
+            1 if self.system == SystemKind::Kubernetes => "node-1",
             _ => "a follower",
         };
         let duration = self.one_of(&["1s", "8s"]);

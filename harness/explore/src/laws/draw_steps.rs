@@ -1,6 +1,6 @@
 //! Draws the steps of a case from every action, target and key.
 
-use harness_scenario::internal::{ActionClass, ActionKind as Kind, Requirement};
+use harness_scenario::{ActionClass, ActionKind as Kind, Requirement};
 use harness_scenario::{Symptom, SystemKind};
 use toml::{Table, toml};
 
@@ -9,7 +9,7 @@ use super::draw::{Draw, SERVICES, Window, clock};
 
 /// Whether both systems have an action.
 fn is_shared(kind: Kind) -> bool {
-    kind.is_in(SystemKind::KUBERNETES) && kind.is_in(SystemKind::STANDALONE)
+    kind.is_in(SystemKind::Kubernetes) && kind.is_in(SystemKind::Standalone)
 }
 
 /// Whether an action injects or ends a fault of machines. `chaos`, which only etcd has, counts as an
@@ -214,7 +214,7 @@ impl Draw {
     /// Draws a target of a fault. Only the end of a path can be the load balancer.
     fn target(&mut self, is_path: bool) -> String {
         let forms =
-            if self.system == SystemKind::KUBERNETES { 17 + u64::from(is_path) * 2 } else { 10 };
+            if self.system == SystemKind::Kubernetes { 17 + u64::from(is_path) * 2 } else { 10 };
         match self.rng.below(forms) {
             0 => "all".to_owned(),
             1 => "all members".to_owned(),

@@ -20,7 +20,6 @@ mod steps;
 mod stories;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod views;
 
 use std::collections::BTreeSet;
@@ -38,7 +37,6 @@ const SHRINK_CHECKS_MAX: usize = 80;
 
 /// A statement about every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Law {
     /// The run ends without a panic.
     Ends,
@@ -63,31 +61,24 @@ pub enum Law {
     /// No apiserver runs while the verdict says so.
     Downtimes,
     /// The story of a planted step names no harmless one, and its tested sentences agree with their runs.
-    #[doc(hidden)]
     TrueStory,
     /// That story has the step, the reason and the end. This one is only counted, and never broken.
-    #[doc(hidden)]
     CompleteStory,
     /// As `TrueStory`, for two planted steps that are harmful only together.
-    #[doc(hidden)]
     TruePair,
     /// `explain` names both steps. This is only counted.
-    #[doc(hidden)]
     BothCauses,
     /// It also has their mechanism and the end. This is only counted.
-    #[doc(hidden)]
     CompletePair,
     /// The screen, `--verbose`, Markdown and HTML show the same times, durations and counts.
-    #[doc(hidden)]
     ViewsAgree,
     /// No outage ends before the step that is said to end it.
-    #[doc(hidden)]
     EndsAfterFix,
 }
 
 impl Law {
-    /// All laws, in the order in which they are checked.
-    pub const ALL: [Law; 11] = [
+    /// The laws of every run, in the order in which they are checked.
+    pub const ALL: [Law; 13] = [
         Law::Ends,
         Law::NoViolation,
         Law::Severity,
@@ -99,18 +90,14 @@ impl Law {
         Law::Replays,
         Law::Reasons,
         Law::Downtimes,
+        Law::ViewsAgree,
+        Law::EndsAfterFix,
     ];
 
-    /// The laws of the views of a run. They are checked after [`Law::ALL`].
-    #[doc(hidden)]
-    pub const OF_VIEWS: [Law; 2] = [Law::ViewsAgree, Law::EndsAfterFix];
-
     /// The laws of stories. They have a case of their own for each number.
-    #[doc(hidden)]
     pub const OF_STORIES: [Law; 2] = [Law::TrueStory, Law::CompleteStory];
 
     /// The laws of planted pairs, each stricter than the one before.
-    #[doc(hidden)]
     pub const OF_PAIRS: [Law; 3] = [Law::TruePair, Law::BothCauses, Law::CompletePair];
 
     /// Returns the law as a sentence.
@@ -142,7 +129,6 @@ impl Law {
 
 /// A law that a case breaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Broken {
     /// The law.
     pub law: Law,
@@ -171,16 +157,7 @@ impl Checker<'_> {
     ///
     /// # Errors
     /// The first broken law.
-    pub fn check(&self, case: &Case, path: &Path, last: Law) -> Result<BTreeSet<Law>, Broken> {
-        self.check_with_views(case, path, last, |_, _, _| Vec::new())
-    }
-
-    /// As [`Checker::check`], with the views for [`Law::OF_VIEWS`].
-    ///
-    /// # Errors
-    /// The first broken law.
-    #[doc(hidden)]
-    pub fn check_with_views(
+    pub fn check(
         &self,
         case: &Case,
         path: &Path,
@@ -194,7 +171,7 @@ impl Checker<'_> {
         let mut replay =
             || replayed.get_or_insert_with(|| self.replay(case, path, &request, &outcome)).clone();
         let mut applied = BTreeSet::new();
-        for law in Law::ALL.into_iter().chain(Law::OF_VIEWS).filter(|law| *law <= last) {
+        for law in Law::ALL.into_iter().filter(|law| *law <= last) {
             let finding = match law {
                 Law::Ends => Ok(true),
                 Law::NoViolation => no_violation(&outcome),
@@ -238,7 +215,6 @@ impl Checker<'_> {
     ///
     /// # Errors
     /// The story says something false.
-    #[doc(hidden)]
     pub fn check_story(
         &self,
         number: u64,
@@ -253,7 +229,6 @@ impl Checker<'_> {
     ///
     /// # Errors
     /// The story or the explanation says something false.
-    #[doc(hidden)]
     pub fn check_pair(
         &self,
         number: u64,
@@ -264,13 +239,7 @@ impl Checker<'_> {
     }
 
     /// Returns a case that breaks the same law and has no step, factor or journey to spare.
-    pub fn shrink(&self, case: Case, broken: Broken, path: &Path) -> (Case, Broken) {
-        self.shrink_with_views(case, broken, path, |_, _, _| Vec::new())
-    }
-
-    /// As [`Checker::shrink`], with the views for [`Law::OF_VIEWS`].
-    #[doc(hidden)]
-    pub fn shrink_with_views(
+    pub fn shrink(
         &self,
         mut case: Case,
         mut broken: Broken,
@@ -287,7 +256,7 @@ impl Checker<'_> {
                     continue;
                 }
                 checks += 1;
-                match self.check_with_views(&simpler, path, broken.law, render) {
+                match self.check(&simpler, path, broken.law, render) {
                     Err(again) if again.law == broken.law => {
                         (case, broken) = (simpler, again);
                         continue 'smaller;

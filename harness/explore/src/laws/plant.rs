@@ -150,7 +150,6 @@ const WITH_ETCD: &str = "world = 'etcd'\ncluster = { zones = ['a', 'b', 'c'], et
 
 impl Case {
     /// Returns the case with this number that has a planted step.
-    #[doc(hidden)]
     pub fn plant(number: u64) -> Case {
         let (mut rng, &(cluster, harmful, repair, _)) = (Rng::from_key(number), harm(number));
         let has_manifests = cluster == Cluster::Manifests
@@ -194,8 +193,8 @@ impl Case {
 mod tests {
     use std::path::Path;
 
+    use harness_scenario::ActionKind;
     use harness_scenario::SystemKind;
-    use harness_scenario::internal::ActionKind;
 
     use super::super::request;
     use super::*;
@@ -205,7 +204,7 @@ mod tests {
         let harms = HARMS.iter().flat_map(|it| it.1.iter().chain([&it.2]));
         let all = String::from_iter(harms.chain(&HARMLESS).chain(&HARMLESS_FOR_ETCD).copied());
         for kind in
-            [SystemKind::KUBERNETES, SystemKind::STANDALONE].into_iter().flat_map(ActionKind::of)
+            [SystemKind::Kubernetes, SystemKind::Standalone].into_iter().flat_map(ActionKind::of)
         {
             assert!(all.contains(&format!("action = '{}'", kind.keyword())), "{}", kind.keyword());
         }

@@ -39,7 +39,6 @@ const PAIRS: &[Pair] = &[
 
 impl Case {
     /// Returns the case with this number that has a planted pair.
-    #[doc(hidden)]
     pub fn plant_pair(number: u64) -> Case {
         let mut rng = Rng::from_key(number);
         let (cluster, first, seconds, repair) = PAIRS[number as usize % PAIRS.len()];

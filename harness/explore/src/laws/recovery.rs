@@ -1,9 +1,8 @@
 //! The laws for the end of the last act: no state outlives the faults.
 
-use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{ActSpan, StepOutcome, StepResult};
-use harness_scenario::{Action, FaultAction, Journey, Outcome, Scenario};
+use harness_scenario::{Action, FaultAction, FaultEffect, Journey, Outcome, Scenario};
 
 use super::Finding;
 use crate::counterfactual::removal::planned;

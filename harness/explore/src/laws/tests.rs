@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use harness_scenario::internal::ActionKind;
 use harness_scenario::outcome::{Severity, fixtures};
-use harness_scenario::{Action, Request, SystemKind};
+use harness_scenario::{Action, ActionKind, Request, SystemKind};
 
 use super::{Case, Checker, Law, request, severity, steps};
 
@@ -29,14 +28,14 @@ fn drawn_cases_are_valid_and_have_every_action_key_and_target() {
             targets.extend(["on", "from", "to"].iter().filter_map(|key| step.get(*key)?.as_str()));
         }
     }
-    for system in [SystemKind::KUBERNETES, SystemKind::STANDALONE] {
+    for system in [SystemKind::Kubernetes, SystemKind::Standalone] {
         for keyword in ActionKind::of(system).map(ActionKind::keyword) {
-            let action = (system == SystemKind::STANDALONE, keyword.to_owned());
+            let action = (system == SystemKind::Standalone, keyword.to_owned());
             assert!(actions.contains(&action), "{keyword} is never drawn for {system:?}");
         }
     }
     let kinds =
-        [SystemKind::KUBERNETES, SystemKind::STANDALONE].into_iter().flat_map(ActionKind::of);
+        [SystemKind::Kubernetes, SystemKind::Standalone].into_iter().flat_map(ActionKind::of);
     let common = ["act", "action", "actor", "at", "every", "factor", "symptom", "times"];
     let expected = kinds.flat_map(ActionKind::keys).copied().chain(common).map(str::to_owned);
     assert_eq!(keys, BTreeSet::from_iter(expected));
@@ -81,9 +80,11 @@ fn broken_law_is_shrunk_to_the_two_steps_that_break_it() {
     let checker = Checker { execute: &execute, shell: &|_| String::new() };
     let path = Path::new(PATH);
     let mut cases = (0..).map(Case::draw).filter(|case| case.tables("step").count() > 5);
-    let broken = cases.find_map(|case| Some((checker.check(&case, path, Law::Ends).err()?, case)));
+    let no_views: super::views::Render = |_, _, _| Vec::new();
+    let broken =
+        cases.find_map(|case| Some((checker.check(&case, path, Law::Ends, no_views).err()?, case)));
     let (broken, case) = broken.expect("the range has no end");
-    let (case, broken) = checker.shrink(case, broken, path);
+    let (case, broken) = checker.shrink(case, broken, path, no_views);
     assert_eq!((broken.law, broken.evidence.as_str()), (Law::Ends, "the run panicked"));
     assert_eq!(case.tables("step").count(), 2, "{}", case.text());
     assert_eq!(case.tables("factor").filter(|it| it["kind"] != "environment".into()).count(), 0);

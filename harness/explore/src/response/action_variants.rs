@@ -97,12 +97,12 @@ pub fn action_variants(
         }
         Action::EtcdRollingRestart => match scenario.world {
             // The operators of a bank restart all listed members, one by one.
-            SystemKind::KUBERNETES => {
+            SystemKind::Kubernetes => {
                 let what = "the apiservers instead of the members";
                 vec![variant(WrongTarget, what, Action::RestartApiservers)]
             }
             // It applies to all members.
-            SystemKind::STANDALONE => {
+            SystemKind::Standalone => {
                 let kill = |on: ResolvedTarget| Action::Fault(FaultAction::Kill(on.into()));
                 let one = kill(ResolvedTarget::Member(1));
                 vec![

@@ -11,8 +11,7 @@ use super::variants::{Variant, variants};
 use crate::runs::{Extent, RunQuery, RunSummary, Runs};
 use harness_analysis::stats::{Interval, describe_ratio, ratio_interval, wilson};
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, Settings};
-use harness_scenario::{Source, escape};
+use harness_scenario::{Scenario, Settings, Source, escape};
 
 /// A variant of an operator step and its effect.
 #[derive(Clone, Debug, Serialize, Deserialize)]

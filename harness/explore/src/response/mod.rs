@@ -5,11 +5,11 @@
 //! wrong target, at a wrong time or in a wrong order, too short or too long (Leveson and Thomas,
 //! "STPA Handbook", 2018, chapter 2). [`mod@evaluate_variants`] runs these variants.
 
-pub mod action_variants;
+pub(crate) mod action_variants;
 pub mod compare;
 pub mod evaluate_variants;
 pub mod policy;
-pub mod unsafe_action;
+pub(crate) mod unsafe_action;
 pub mod variants;
 mod wrong_target;
 

@@ -69,7 +69,10 @@ impl StepTarget<'_> {
             ResolvedTarget::All
             | ResolvedTarget::AllMembers
             | ResolvedTarget::LoadBalancer
+            | ResolvedTarget::UsersLoadBalancer
             | ResolvedTarget::Holder(_)
+            | ResolvedTarget::NodeOf(_)
+            | ResolvedTarget::ZoneOf(_)
             | ResolvedTarget::Machines(..)
             | ResolvedTarget::Programs(..)
             | ResolvedTarget::Several(_) => return None,
@@ -118,9 +121,12 @@ impl StepTarget<'_> {
                 }]
             }
             ResolvedTarget::Several(targets) => targets.first().cloned().into_iter().collect(),
-            ResolvedTarget::LoadBalancer | ResolvedTarget::Named(_) | ResolvedTarget::Holder(_) => {
-                Vec::new()
-            }
+            ResolvedTarget::LoadBalancer
+            | ResolvedTarget::Named(_)
+            | ResolvedTarget::UsersLoadBalancer
+            | ResolvedTarget::Holder(_)
+            | ResolvedTarget::NodeOf(_)
+            | ResolvedTarget::ZoneOf(_) => Vec::new(),
             ResolvedTarget::Programs(programs, on) => {
                 let first = ResolvedTarget::Machine(programs.machine_kind(), 1);
                 let other = if *on == ResolvedTarget::All { first } else { ResolvedTarget::All };

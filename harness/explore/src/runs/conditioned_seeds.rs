@@ -12,18 +12,17 @@ use serde::{Deserialize, Serialize};
 use super::executor::Runs;
 use super::query::{Extent, RunQuery};
 use super::summary::RunSummary;
-use harness_scenario::RareEvent;
-use harness_scenario::Settings;
+use harness_scenario::{RareEvent, Settings};
 
 /// The number of seeds without the event after which it counts as impossible. For an event with one
 /// seed in seven, the probability of this is one percent.
-pub const GIVE_UP_AFTER: u64 = 30;
+pub(crate) const GIVE_UP_AFTER: u64 = 30;
 /// The fewest seeds after which it does, however many tries each one has.
 const GIVE_UP_AFTER_MIN: u64 = 3;
 /// About how many seeds are tried for each with the event.
-pub const TRIED_FOR_EACH: usize = 7;
+pub(crate) const TRIED_FOR_EACH: usize = 7;
 /// The maximal number of seeds that are tried if the event is possible.
-pub const SEEDS_MAX: u64 = 120;
+pub(crate) const SEEDS_MAX: u64 = 120;
 
 /// Seeds for a cell, and how they were selected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

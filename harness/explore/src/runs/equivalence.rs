@@ -8,8 +8,7 @@
 
 use super::summary::RunSummary;
 use harness_scenario::recipe::Change;
-use harness_scenario::{Act, RolloutMode, Step, StepTrigger, known_names};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Act, RolloutMode, Scenario, Settings, Step, StepTrigger, known_names};
 
 /// Whether `settings` would have produced the same run as the summarized one, event by event.
 pub fn is_equivalent(scenario: &Scenario, row: &RunSummary, settings: &Settings) -> bool {
@@ -26,7 +25,7 @@ pub fn is_equivalent(scenario: &Scenario, row: &RunSummary, settings: &Settings)
 }
 
 /// Whether a run with one of two settings may turn out to be equivalent to the other.
-pub fn may_be_equivalent(scenario: &Scenario, one: &Settings, other: &Settings) -> bool {
+pub(crate) fn may_be_equivalent(scenario: &Scenario, one: &Settings, other: &Settings) -> bool {
     let controls_steps =
         |name: &str| scenario.steps().any(|step| step.factor.as_deref() == Some(name));
     let mut pairs = one.iter().zip(other.iter());

@@ -19,9 +19,8 @@ use super::verdict::InconclusiveRun;
 use super::{equivalence, families, luck_search};
 use crate::sweep::RunKey;
 use harness_env::Lock;
-use harness_scenario::Constraint;
 use harness_scenario::outcome::OutagePeriod;
-use harness_scenario::{Outcome, Request, Scenario, Settings};
+use harness_scenario::{Constraint, Outcome, Request, Scenario, Settings};
 
 /// The cost of an analysis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -121,7 +120,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Returns the outage of [`Runs::with_focus`].
-    pub fn focused_outage(&self) -> Option<OutagePeriod> {
+    pub(crate) fn focused_outage(&self) -> Option<OutagePeriod> {
         match &*self.focus.lock() {
             Some(Subject::Outage(focus)) => Some(focus.outage.clone()),
             _ => None,
@@ -129,7 +128,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Returns how often a query tries for the rare event.
-    pub fn tries_per_seed(&self) -> usize {
+    pub(crate) fn tries_per_seed(&self) -> usize {
         self.luck_tries.unwrap_or(1).max(1)
     }
 
@@ -174,7 +173,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Records a query that a constraint forbids.
-    pub fn record_skipped(&self, what: &str, constraint: &Constraint) {
+    pub(crate) fn record_skipped(&self, what: &str, constraint: &Constraint) {
         self.skipped.lock().insert(format!("{what}: {}", constraint.describe()));
     }
 
@@ -252,7 +251,7 @@ impl<'a> Runs<'a> {
     ///
     /// # Errors
     /// See [`Runs::execute`].
-    pub fn find_first(
+    pub(crate) fn find_first(
         &self,
         what: &str,
         lists: &[Vec<RunQuery>],
@@ -325,7 +324,7 @@ impl<'a> Runs<'a> {
     fn request(&self, query: &RunQuery) -> Result<Request, String> {
         let mut request = query.request(&self.scenario);
         if let Some(digest) = &query.against {
-            let trace = self.cache().read_trace(digest)?;
+            let trace = self.cache().trace(digest);
             request.against =
                 Some(trace.ok_or("the cache has no digest trace for the reference run")?);
         }
@@ -358,7 +357,7 @@ impl<'a> Runs<'a> {
     pub fn reference(&self, what: &str, query: &RunQuery) -> Result<Arc<RunSummary>, String> {
         let known = self.cache().find(query);
         if let Some(row) = known
-            && self.cache().read_trace(&row.digest)?.is_some()
+            && self.cache().trace(&row.digest).is_some()
         {
             return Ok(row);
         }
@@ -366,10 +365,7 @@ impl<'a> Runs<'a> {
         let request = RunQuery { extent: Extent::FullRun, ..query.clone() }.request(&self.scenario);
         let outcome = (self.run)(&request)?;
         let mut cache = self.cache();
-        // Other builds share the traces, so the file may exist and have a newer format.
-        if cache.read_trace(&outcome.digest)?.is_none() {
-            cache.save_trace(&outcome.digest, &outcome.digest_trace)?;
-        }
+        cache.save_trace(&outcome.digest, &outcome.digest_trace)?;
         let key = RunKey::of(&request, cache.build());
         let row = cache.add(RunSummary::of(&self.scenario, key, &outcome, None))?;
         let mut stats = self.stats.lock();

@@ -1,7 +1,7 @@
 //! Groups queries into families: runs with a common beginning, which one worker executes.
 
 use super::query::RunQuery;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 use harness_scenario::{Course, Scenario};
 
 /// The most runs of a family. Its worker then has at most six processes.

@@ -97,7 +97,7 @@ impl Focus {
     }
 
     /// Returns the time of the outage in a run; none unless most of its journeys fail.
-    pub fn period_in(&self, run: &RunSummary) -> Option<Range<i64>> {
+    pub(crate) fn period_in(&self, run: &RunSummary) -> Option<Range<i64>> {
         let found = self.matches(run);
         let (start, end) =
             (found.iter().map(|one| one.start).min()?, found.iter().map(|one| one.end).max()?);

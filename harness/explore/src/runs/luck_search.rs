@@ -14,7 +14,6 @@ use harness_scenario::{RareEvent, Scenario, Settings};
 
 /// Settings with which the rare event occurs.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct FoundLuck {
     /// The settings, with the luck in their recipe.
     pub settings: Settings,

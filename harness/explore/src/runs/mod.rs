@@ -14,8 +14,7 @@ mod focus;
 pub mod luck_search;
 pub mod progress;
 pub mod query;
-pub mod run_cache;
-#[doc(hidden)]
+pub(crate) mod run_cache;
 pub mod seed_search;
 pub mod summary;
 mod verdict;
@@ -33,6 +32,5 @@ pub use progress::{NoProgress, ProgressReporter, RunCounter};
 pub use query::{Extent, RunQuery};
 pub use run_cache::RunCache;
 pub use summary::RunSummary;
-#[doc(hidden)]
 pub use verdict::InconclusiveRun;
 pub(crate) use verdict::PairedSeeds;

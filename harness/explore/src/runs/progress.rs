@@ -15,7 +15,6 @@ pub trait ProgressReporter: Sync {
     /// Reports about how many runs the analysis still needs, including those of the current queries.
     fn expect_runs(&self, _remaining: usize) {}
     /// Reports a result that is known before the analysis ends.
-    #[doc(hidden)]
     fn report_early(&self, _text: &str) {}
 }
 

@@ -38,7 +38,7 @@ impl RunQuery {
     }
 
     /// Whether a summary answers the query.
-    pub fn is_answered_by(&self, scenario: &Scenario, row: &RunSummary) -> bool {
+    pub(crate) fn is_answered_by(&self, scenario: &Scenario, row: &RunSummary) -> bool {
         self.seed == row.seed
             && self.extent.is_answered_by(row)
             && equivalence::is_equivalent(scenario, row, &self.settings)

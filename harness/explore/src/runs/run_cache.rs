@@ -5,7 +5,7 @@
 //! file. Only one program at a time can open it.
 
 use std::fs::{File, TryLockError};
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -122,36 +122,16 @@ impl RunCache {
 
     /// Returns the digest trace of a run, if the cache has a readable one.
     pub fn trace(&self, digest: &str) -> Option<Arc<[u16]>> {
-        self.read_trace(digest).ok().flatten()
-    }
-
-    /// Returns the digest trace of a run, if the cache has it.
-    ///
-    /// # Errors
-    /// Its file exists, but cannot be read or has a newer format.
-    pub fn read_trace(&self, digest: &str) -> Result<Option<Arc<[u16]>>, String> {
-        let path = self.trace_path(digest);
-        let read = std::fs::read(&path).and_then(|bytes| {
-            formats::check_line(formats::DIGEST_TRACE, &bytes).map_err(io::Error::other)?;
-            // Earlier releases wrote the digest alone as the header, or no header.
-            let has_header = [&b"{\""[..], format!("\"{digest}").as_bytes()]
-                .iter()
-                .any(|start| bytes.starts_with(start));
-            let bytes = if has_header { bytes } else { [b"null\n", &bytes[..]].concat() };
-            TraceFile::<serde_json::Value>::from_bytes(&bytes)
-        });
-        match read {
-            Ok(file) => Ok(Some(file.trace.into())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(format!("{}: {error}", path.display())),
-        }
+        let bytes = std::fs::read(self.trace_path(digest)).ok()?;
+        formats::check_line(formats::DIGEST_TRACE, &bytes).ok()?;
+        Some(TraceFile::<serde_json::Value>::from_bytes(&bytes).ok()?.trace.into())
     }
 
     /// Saves the digest trace of a run.
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn save_trace(&self, digest: &str, trace: &[u16]) -> Result<(), String> {
+    pub(crate) fn save_trace(&self, digest: &str, trace: &[u16]) -> Result<(), String> {
         let path = self.trace_path(digest);
         let header =
             serde_json::json!({ "format": formats::DIGEST_TRACE.latest(), "digest": digest });

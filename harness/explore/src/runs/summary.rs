@@ -6,15 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::ending::final_severity;
 use crate::sweep::RunKey;
-use harness_scenario::escape;
-use harness_scenario::internal::ViolationDetail;
-use harness_scenario::internal::causes::{Graph, Records, recorded};
+use harness_scenario::causes::{Graph, Records, recorded};
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::outcome::{
     ActSpan, Goal, Outage, OutagePeriod, Period, PoolState, Reached, Severity, State, StepOutcome,
     TimelineEntry, Violation,
 };
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::{Outcome, Scenario, ViolationDetail, escape};
 
 /// The summary of a run, one line of JSON in the cache. Times are seconds from the time zero of the
 /// scenario.
@@ -24,9 +22,8 @@ pub struct RunSummary {
     pub seed: u64,
     /// The highest severity.
     pub severity: Severity,
-    /// The severity in the last minute. Earlier releases did not store it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub final_severity: Option<Severity>,
+    /// The severity in the last minute.
+    pub final_severity: Severity,
     /// The severity at which the run stopped, or `None` if it is complete.
     pub stopped_at: Option<Severity>,
     /// When the run first reached each severity above `ok`.
@@ -34,11 +31,9 @@ pub struct RunSummary {
     /// The impact on each journey, in all acts.
     pub impact: Vec<Impact>,
     /// For each journey with failures, the start of each bucket that has some, and their number.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<String, Vec<(i64, u64)>>,
     /// Each journey's requests per bucket, as stretches of consecutive buckets with their start.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, Vec<(i64, Vec<u64>)>>,
     /// The outage, if there was one.
@@ -46,8 +41,7 @@ pub struct RunSummary {
     /// The outages, the largest loss first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<OutagePeriod>,
-    /// The course of the outages. Earlier releases did not store it.
-    #[doc(hidden)]
+    /// The course of the outages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub periods: Vec<Period>,
     /// The missed objectives of a run without `outages`.
@@ -68,24 +62,19 @@ pub struct RunSummary {
     pub stuck_pools: Vec<PoolState>,
     /// The broken invariants.
     pub violations: Vec<Violation>,
-    /// One item for each violation. Earlier releases did not store them.
-    #[doc(hidden)]
+    /// One item for each violation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violation_details: Vec<ViolationDetail>,
     /// The assertions of real programs that some run should meet.
-    #[doc(hidden)]
     #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
     /// Why the printed operations on a register or a set could not be checked.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
     /// Why the run is inconclusive.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inconclusive: Vec<String>,
-    /// The recorded states, or `None` if an earlier release stored the run.
-    #[doc(hidden)]
+    /// The recorded states, if the outcome has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub states: Option<Vec<State>>,
     /// The timeline.
@@ -173,7 +162,7 @@ impl RunSummary {
             failed: failed.filter(|(_, buckets)| !buckets.is_empty()).collect(),
             seed: outcome.seed,
             severity: outcome.severity,
-            final_severity: Some(final_severity(scenario, outcome)),
+            final_severity: final_severity(scenario, outcome),
             stopped_at: outcome.stopped_at,
             reached: outcome.reached.clone(),
             impact: impact(outcome, f64::MIN),
@@ -204,7 +193,6 @@ impl RunSummary {
     }
 
     /// Returns the parts that the cause graph refers to.
-    #[doc(hidden)]
     pub fn records(&self) -> Records<'_> {
         Records {
             acts: &self.acts,
@@ -234,12 +222,12 @@ impl RunSummary {
     }
 
     /// Whether the summary contains the difference from the run with this digest.
-    pub fn is_compared_with(&self, digest: &str) -> bool {
+    pub(crate) fn is_compared_with(&self, digest: &str) -> bool {
         self.digest == digest || self.divergence.as_ref().is_some_and(|one| one.from == digest)
     }
 
     /// Returns the first difference from the run with this digest, if the two were compared.
-    pub fn divergence_from(&self, digest: &str) -> Option<&Difference> {
+    pub(crate) fn divergence_from(&self, digest: &str) -> Option<&Difference> {
         self.divergence.as_ref().filter(|one| one.from == digest)?.first.as_ref()
     }
 
@@ -255,8 +243,7 @@ impl RunSummary {
         (!is_gone(failed.sum(), outage)).then(|| shown.map(|(_, count)| count).sum())
     }
 
-    /// Returns a journey's buckets. Empty if an earlier release stored the run.
-    #[doc(hidden)]
+    /// Returns a journey's buckets.
     pub fn buckets(&self, journey: &str) -> Vec<Bucket> {
         let failed = BTreeMap::from_iter(self.failed.get(journey).into_iter().flatten().copied());
         let stretches = self.requests.get(journey).into_iter().flatten();

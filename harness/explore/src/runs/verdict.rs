@@ -34,7 +34,6 @@ impl RunSummary {
     }
 
     /// Whether the run neither passes nor shows any failure.
-    #[doc(hidden)]
     pub fn shows_nothing(&self) -> bool {
         let has_failure = self.severity > Severity::Ok || !self.violations.is_empty();
         self.verdict(has_failure) == Verdict::Undetermined
@@ -100,7 +99,6 @@ impl Runs<'_> {
     }
 
     /// Returns the runs that were judged inconclusive so far.
-    #[doc(hidden)]
     pub fn inconclusive_runs(&self) -> Vec<InconclusiveRun> {
         self.inconclusive.lock().iter().cloned().collect()
     }

@@ -23,7 +23,6 @@ use harness_analysis::stats::{Finding, Interval, Sprt, Verdict};
 
 /// A cut set of the search that new seeds have refuted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct WithdrawnCutSet {
     /// Its conditions.
     pub conditions: Vec<Condition>,

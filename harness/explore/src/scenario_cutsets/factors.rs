@@ -76,7 +76,7 @@ impl FactorSpace {
 
     /// Returns the switches of the steps that can run in every cell, because no factor of the
     /// search controls them.
-    pub fn fixed_steps(&self, scenario: &Scenario) -> Vec<String> {
+    pub(crate) fn fixed_steps(&self, scenario: &Scenario) -> Vec<String> {
         let is_searched = |name: &String| self.factors.iter().any(|one| one.name == *name);
         let steps = removal::removable_steps(scenario).map(|(_, step)| step).filter(|step| {
             step.trigger(&self.background) != StepTrigger::Never
@@ -86,7 +86,7 @@ impl FactorSpace {
     }
 
     /// Returns the human factors that are absent by default. They are probably barriers.
-    pub fn off_by_default(&self, scenario: &Scenario) -> Set {
+    pub(crate) fn off_by_default(&self, scenario: &Scenario) -> Set {
         let is_off = |one: &FactorLevels| {
             let factor = scenario.factors.iter().find(|factor| factor.name == one.name);
             one.kind == Kind::Human && factor.is_some_and(|f| f.default_level() == one.absent)
@@ -139,7 +139,7 @@ impl FactorSpace {
     }
 
     /// Returns the reactive human factors among `literals` that can be forced.
-    pub fn mediators(&self, scenario: &Scenario, literals: Literals) -> Vec<String> {
+    pub(crate) fn mediators(&self, scenario: &Scenario, literals: Literals) -> Vec<String> {
         let can_be_forced = |name: &str| {
             let factor = scenario.factors.iter().find(|factor| factor.name == name);
             factor.is_some_and(|factor| {

@@ -150,7 +150,7 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
     ///
     /// # Errors
     /// See [`Runs::execute`].
-    pub fn select_seeds(&mut self, cell: Set, count: usize) -> Result<Seeds, String> {
+    pub(crate) fn select_seeds(&mut self, cell: Set, count: usize) -> Result<Seeds, String> {
         if self.is_forbidden(cell) {
             return Ok(Seeds::any(0));
         }
@@ -236,7 +236,7 @@ impl<'r, 'm> RunEvaluator<'r, 'm> {
 }
 
 /// Returns how many runs a cell takes that never fails.
-pub fn runs_of_cell(test: &Sprt) -> u64 {
+pub(crate) fn runs_of_cell(test: &Sprt) -> u64 {
     test.evaluate(std::iter::repeat(false)).map_or(test.cap, |finding| finding.runs)
 }
 

@@ -139,7 +139,7 @@ fn options(plan: &Plan, space: &FactorSpace, scenario: &Scenario) -> Options {
 }
 
 /// Estimates the runs of a search over any seeds that has not begun; 0 if it has too many factors.
-pub fn expected_runs(plan: &Plan, space: &FactorSpace, scenario: &Scenario) -> usize {
+pub(crate) fn expected_runs(plan: &Plan, space: &FactorSpace, scenario: &Scenario) -> usize {
     let options = options(plan, space, scenario);
     Forecast::new(space.factors.len(), &options).map_or(0, |forecast| {
         let cells = forecast.remaining() * runs_of_cell(&plan.test) as usize;
@@ -319,7 +319,7 @@ fn find_fixes(
 }
 
 /// Returns the reactive human factors in any cut set that can be forced.
-pub fn mediators(
+pub(crate) fn mediators(
     scenario: &Scenario,
     space: &FactorSpace,
     result: &CutSetSearchResult,

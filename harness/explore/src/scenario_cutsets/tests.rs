@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::counterfactual::step_order::Swap;
+use crate::fixtures::Runner;
 use crate::fixtures::cutsets::{Search, stand_in};
 use crate::runs::{ProgressReporter, RunSummary};
 use harness_analysis::cutsets::{Replication, SearchEnd};
@@ -11,7 +12,7 @@ use harness_analysis::stats::Sprt;
 use harness_env::Lock;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{self as scenario};
-use harness_scenario::{Outcome, Request, Runner};
+use harness_scenario::{Outcome, Request};
 
 fn cuts(search: &CutSetSearchReport) -> Vec<Vec<String>> {
     let cuts = search.cuts.iter();

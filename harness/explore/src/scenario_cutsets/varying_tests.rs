@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::fixtures::Runner;
 use crate::fixtures::cutsets::Search;
 use crate::fixtures::steps::{outcome, scenario};
 use harness_analysis::cutsets::Replication;
-use harness_scenario::Runner;
 use harness_scenario::outcome::Severity;
 
 fn search(runner: Runner) -> CutSetSearchReport {

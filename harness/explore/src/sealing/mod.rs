@@ -29,7 +29,6 @@ const SCREENING_FUTURES: usize = 3;
 
 /// The result. Times are seconds from the scenario's zero.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Sealing {
     /// The digest of the run.
     pub digest: String,
@@ -50,7 +49,6 @@ pub struct Sealing {
 
 /// The futures of an instant.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Moment {
     /// The instant.
     pub at: f64,
@@ -62,7 +60,6 @@ pub struct Moment {
 
 /// The futures in which only the luck of one actor differs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ActorLuck {
     /// A group of machines, or a kind of draws.
     pub actor: String,
@@ -72,7 +69,6 @@ pub struct ActorLuck {
 
 /// The last moment for an action.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LastMoment {
     /// The action as in a recipe: `apiserver-restart:now` or `mesh-restart:off`.
     pub action: String,
@@ -84,7 +80,6 @@ pub struct LastMoment {
 
 /// An instant at which an action prevents the severity of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Prevention {
     /// The instant.
     pub at: f64,

@@ -36,7 +36,7 @@ fn found(target: Severity) -> Option<Sealing> {
     found_in(world, target)
 }
 
-fn found_in(world: harness_scenario::Runner, target: Severity) -> Option<Sealing> {
+fn found_in(world: crate::fixtures::Runner, target: Severity) -> Option<Sealing> {
     let folder = folder("sealing");
     let cache = RunCache::open(&folder, &monzo(), "build").expect("a cache");
     let runs = Runs::new(cache, world, 2, &NoProgress);

@@ -15,22 +15,17 @@ use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
 use crate::wording::sentence;
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::causes::recorded;
+use harness_scenario::causes::recorded;
 use harness_scenario::outcome::{Link, OutagePeriod, StateClass, StateKind};
-use harness_scenario::{Outcome, Request, Scenario};
+use harness_scenario::{Calls, Outcome, Request, Scenario};
 use part::Part;
 
-#[doc(hidden)]
 pub use crate::line::{Line, LineKind};
-#[doc(hidden)]
 pub use crate::wording::phrase;
 pub use crate::wording::{Basis, Sentence};
-#[doc(hidden)]
 pub use words::{clause, fault_duration, latency, thousands};
 
 /// Returns the summary of an outcome that belongs to no cache.
-#[doc(hidden)]
 pub fn summarize(scenario: &Scenario, outcome: &Outcome) -> RunSummary {
     let request = Request::new(scenario.clone().into(), outcome.settings.clone(), outcome.seed);
     RunSummary::of(scenario, RunKey::of(&request, ""), outcome, None)
@@ -64,13 +59,11 @@ pub(crate) fn sentences(
 }
 
 /// Returns what a run recorded about its failure, one link per line.
-#[doc(hidden)]
 pub fn lines(scenario: &Scenario, run: &RunSummary) -> Vec<Line> {
     timeline::of_graph(scenario, run, &run.graph(scenario), |_, _| {})
 }
 
 /// Returns the line for the step with index `n`, or `None` if the step did not act.
-#[doc(hidden)]
 pub fn step_line(scenario: &Scenario, run: &RunSummary, n: usize, basis: Basis) -> Option<Line> {
     let link = run.records().link(run.records().announcement(n)?);
     let text = words::link(scenario, run, &link);
@@ -78,7 +71,6 @@ pub fn step_line(scenario: &Scenario, run: &RunSummary, n: usize, basis: Basis) 
 }
 
 /// Describes a tested change: `with linkerd 1.0.0`.
-#[doc(hidden)]
 pub fn describe_change(
     scenario: &Scenario,
     run: &RunSummary,
@@ -88,7 +80,6 @@ pub fn describe_change(
 }
 
 /// Returns the indexes of the steps that undid a state behind an outage.
-#[doc(hidden)]
 pub fn ending_steps(run: &RunSummary) -> Vec<usize> {
     let accounts = run.outages.iter().chain(&run.degradation).filter_map(|it| it.account.as_ref());
     accounts

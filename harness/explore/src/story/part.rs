@@ -7,14 +7,13 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::causes::recorded::Recorded;
-use harness_scenario::internal::lists::shorten;
+use harness_scenario::causes::recorded::Recorded;
+use harness_scenario::lists::shorten;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, FailureCount, FailureReason, Link, OutagePeriod, Period, Severity, StepOutcome, Tally,
 };
-use harness_scenario::{Scenario, describe_duration};
+use harness_scenario::{Calls, Scenario, describe_duration};
 
 /// One outage of a story.
 pub(super) struct Part<'a> {

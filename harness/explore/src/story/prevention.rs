@@ -6,9 +6,8 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::{Cause, Explanation};
 use crate::runs::RunSummary;
 use crate::wording::{Basis, Sentence, sentence};
-use harness_scenario::internal::lists;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, describe_duration};
+use harness_scenario::{Scenario, describe_duration, lists};
 
 /// The number of changes that one clause names.
 const CHANGES_MAX: usize = 4;

@@ -1,7 +1,7 @@
 //! Words the cause graph as lines, in the graph's order.
 
 use harness_scenario::Scenario;
-use harness_scenario::internal::causes::{Evidence, Graph, Node, NodeId};
+use harness_scenario::causes::{Evidence, Graph, Node, NodeId};
 
 use super::{Line, LineKind, violation, words};
 use crate::runs::RunSummary;

@@ -4,7 +4,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::removal::planned;
 use crate::runs::RunSummary;
 use crate::wording::phrase;
-use harness_scenario::internal::causes::announcements;
+use harness_scenario::causes::announcements;
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Action, FaultAction, Scenario, describe_duration, known_names};

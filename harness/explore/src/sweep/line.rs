@@ -3,9 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ending::final_severity;
-use harness_scenario::Settings;
 use harness_scenario::outcome::{Phase, PoolState, Severity, Violation};
-use harness_scenario::{Outcome, Request, Scenario};
+use harness_scenario::{Outcome, Request, Scenario, Settings};
 
 /// Everything that determines a run, except its seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -62,29 +61,9 @@ pub struct SweepLine {
     /// The key of the run.
     #[serde(flatten)]
     pub key: RunKey,
-}
-
-/// A whole line of the file. [`SweepLine`] is an exhaustive public struct, so newer keys are here.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SweepRow {
-    /// The result.
-    #[serde(flatten)]
-    pub line: SweepLine,
     /// Why the run is inconclusive. Releases up to 0.4.0 did not store it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inconclusive: Vec<String>,
-}
-
-impl SweepRow {
-    /// Whether it is unknown if the run violates an invariant.
-    pub fn is_unchecked(&self) -> bool {
-        self.line.violations.is_empty() && !self.inconclusive.is_empty()
-    }
-
-    /// Whether the run neither passes nor shows any failure.
-    pub fn shows_nothing(&self) -> bool {
-        self.is_unchecked() && self.line.severity == Severity::Ok
-    }
 }
 
 /// The result of a journey, without its buckets.
@@ -101,6 +80,16 @@ pub struct JourneyLine {
 }
 
 impl SweepLine {
+    /// Whether it is unknown if the run violates an invariant.
+    pub fn is_unchecked(&self) -> bool {
+        self.violations.is_empty() && !self.inconclusive.is_empty()
+    }
+
+    /// Whether the run neither passes nor shows any failure.
+    pub fn shows_nothing(&self) -> bool {
+        self.is_unchecked() && self.severity == Severity::Ok
+    }
+
     /// Returns the line of a run of `scenario`.
     pub fn of_run(scenario: &Scenario, key: RunKey, outcome: &Outcome) -> Self {
         let final_severity = Some(final_severity(scenario, outcome));
@@ -127,6 +116,7 @@ impl SweepLine {
             stuck: outcome.stuck_pools().cloned().collect(),
             violations: outcome.violations.clone(),
             key,
+            inconclusive: outcome.inconclusive.clone(),
         }
     }
 }

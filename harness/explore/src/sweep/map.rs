@@ -95,7 +95,6 @@ impl Axis {
 
 /// The results over one or two numbers.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct RecoveryMap {
     /// The key of one of the runs. The others differ only on the axes.
     pub key: RunKey,

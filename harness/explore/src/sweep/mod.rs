@@ -11,13 +11,9 @@ pub mod pool;
 mod range;
 mod resume;
 
-#[doc(hidden)]
-pub use line::SweepRow;
 pub use line::{RunKey, SweepLine};
 pub use map::{Axis, Cell, Recovery, RecoveryMap};
 pub use merge::{MergeError, Merged, merge};
 pub use range::{CELLS_MAX, NumberRange, cells};
 pub(crate) use resume::lines;
-pub use resume::{ExistingLines, ResumeError, open, open_matching, read};
-#[doc(hidden)]
-pub use resume::{Lines, open_rows, read_rows};
+pub use resume::{Lines, ResumeError, open, read};

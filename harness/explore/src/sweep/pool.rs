@@ -5,7 +5,7 @@
 
 use std::thread::Builder;
 
-use harness_scenario::{Outcome, Request, Runner};
+use harness_scenario::{Outcome, Request};
 
 /// The stack size of a run. Requests pass through deeply nested futures of proxies and servers.
 const STACK_BYTES: usize = 64 << 20;
@@ -14,13 +14,7 @@ const STACK_BYTES: usize = 64 << 20;
 ///
 /// # Errors
 /// The scenario cannot be built, or the run panics.
-pub fn execute(runner: Runner, request: Request) -> Result<Outcome, String> {
-    execute_with(runner, request)
-}
-
-/// As [`execute`], with the errors of the runner.
-#[doc(hidden)]
-pub fn execute_with<E: From<String> + Send + 'static>(
+pub fn execute<E: From<String> + Send + 'static>(
     runner: impl FnOnce(&Request) -> Result<Outcome, E> + Send + 'static,
     request: Request,
 ) -> Result<Outcome, E> {
@@ -57,14 +51,17 @@ mod tests {
 
     #[test]
     fn panic_of_a_run_is_an_error_with_its_message() {
-        let error = execute(|request| panic!("seed {} is odd", request.seed), fixtures::request());
+        let error = execute::<String>(
+            |request| panic!("seed {} is odd", request.seed),
+            fixtures::request(),
+        );
         assert_eq!(error.expect_err("a panic"), "the run panicked: seed 7 is odd");
     }
 
     #[test]
     fn each_run_uses_a_new_thread() {
         std::thread_local!(static RUNS: std::cell::Cell<u32> = const { std::cell::Cell::new(0) });
-        let runner: Runner = |request| {
+        let runner: crate::fixtures::Runner = |request| {
             assert_eq!(RUNS.replace(1), 0, "a thread is reused");
             Ok(fixtures::outcome(request))
         };

@@ -6,20 +6,9 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use super::line::{RunKey, SweepLine, SweepRow};
+use super::line::SweepLine;
 use crate::formats;
 use harness_scenario::Format;
-
-/// The contents of an existing file.
-#[derive(Debug)]
-pub struct ExistingLines {
-    /// The runs of the same scenario, build and settings.
-    pub lines: Vec<SweepLine>,
-    /// The number of other lines.
-    pub others: usize,
-    /// The file, positioned at its end.
-    pub file: File,
-}
 
 /// The reason why a sweep cannot continue a file.
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +42,7 @@ pub enum ResumeError {
 }
 
 /// The lines of a file, and the file, positioned at its end.
+#[derive(Debug)]
 pub struct Lines<T> {
     /// The lines.
     pub all: Vec<T>,
@@ -128,47 +118,23 @@ fn parse<T: DeserializeOwned>(
 /// # Errors
 /// See [`ResumeError`].
 pub fn read(path: &Path, option: &'static str) -> Result<Vec<SweepLine>, ResumeError> {
-    Ok(read_rows(path, option)?.into_iter().map(|row| row.line).collect())
-}
-
-/// Opens or creates the file of a sweep, and reads all its rows.
-pub fn open_rows(path: &Path) -> Result<Lines<SweepRow>, ResumeError> {
-    lines(path, "--out", "a sweep", formats::ROW)
-}
-
-/// As [`read`], with whole rows.
-pub fn read_rows(path: &Path, option: &'static str) -> Result<Vec<SweepRow>, ResumeError> {
     let io = |error| ResumeError::Io { option, path: path.display().to_string(), error };
     let bytes = std::fs::read(path).map_err(io)?;
     Ok(parse(&bytes, path, option, "a sweep", formats::ROW)?.0)
 }
 
-/// Opens or creates the file of a sweep, and reads the lines with the same key.
+/// Opens or creates the file of a sweep, and reads all its lines.
 ///
 /// # Errors
 /// See [`ResumeError`].
-pub fn open(path: &Path, key: &RunKey) -> Result<ExistingLines, ResumeError> {
-    open_matching(path, |other| other == key)
-}
-
-/// As [`open`], for the lines of several keys.
-///
-/// # Errors
-/// See [`ResumeError`].
-pub fn open_matching(
-    path: &Path,
-    is_wanted: impl Fn(&RunKey) -> bool,
-) -> Result<ExistingLines, ResumeError> {
-    let Lines { all, file } = open_rows(path)?;
-    let count = all.len();
-    let lines: Vec<SweepLine> =
-        all.into_iter().map(|row| row.line).filter(|line| is_wanted(&line.key)).collect();
-    Ok(ExistingLines { others: count - lines.len(), lines, file })
+pub fn open(path: &Path) -> Result<Lines<SweepLine>, ResumeError> {
+    lines(path, "--out", "a sweep", formats::ROW)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sweep::RunKey;
     use harness_scenario::outcome::fixtures;
 
     fn path(name: &str) -> std::path::PathBuf {
@@ -180,16 +146,16 @@ mod tests {
         let path = path("killed");
         let request = fixtures::request();
         let key = RunKey::of(&request, "build");
-        let line = SweepLine::of(key.clone(), &fixtures::outcome(&request));
+        let line = SweepLine::of(key, &fixtures::outcome(&request));
         let text = serde_json::to_string(&line).expect("JSON");
         let other = text.replace("\"build\":\"build\"", "\"build\":\"another\"");
         std::fs::write(&path, format!("{text}\n{other}\n{}", &text[..40])).expect("a file");
-        let mut existing = open(&path, &key).expect("a sweep");
-        assert_eq!((existing.lines.len(), existing.others), (1, 1));
-        assert_eq!(existing.lines[0].key, key);
+        let mut existing = open(&path).expect("a sweep");
+        let builds = Vec::from_iter(existing.all.iter().map(|line| &line.key.build));
+        assert_eq!(builds, ["build", "another"]);
         writeln!(existing.file, "{text}").expect("written");
         drop(existing);
-        assert_eq!(open(&path, &key).expect("a sweep").lines.len(), 2);
+        assert_eq!(open(&path).expect("a sweep").all.len(), 3);
         std::fs::remove_file(&path).expect("the file");
     }
 
@@ -197,11 +163,11 @@ mod tests {
     fn file_as_an_editor_saves_it_keeps_all_its_lines() {
         let (path, request) = (path("edited"), fixtures::request());
         let key = RunKey::of(&request, "build");
-        let line = SweepLine::of(key.clone(), &fixtures::outcome(&request));
+        let line = SweepLine::of(key, &fixtures::outcome(&request));
         let text = serde_json::to_string(&line).expect("JSON");
         std::fs::write(&path, format!("\u{feff}{text}\r\n\r\n{text}")).expect("a file");
-        writeln!(open(&path, &key).expect("a sweep").file, "{text}").expect("written");
-        assert_eq!(open(&path, &key).expect("a sweep").lines.len(), 3);
+        writeln!(open(&path).expect("a sweep").file, "{text}").expect("written");
+        assert_eq!(open(&path).expect("a sweep").all.len(), 3);
         std::fs::remove_file(&path).expect("the file");
     }
 
@@ -210,7 +176,7 @@ mod tests {
         let path = path("other");
         for text in ["hello\n", "hello", "{}\n"] {
             std::fs::write(&path, text).expect("a file");
-            let error = open(&path, &RunKey::of(&fixtures::request(), "build")).expect_err(text);
+            let error = open(&path).expect_err(text);
             assert!(error.to_string().contains("line 1: not a result from a sweep"), "{error}");
             assert_eq!(std::fs::read_to_string(&path).expect("the file"), text);
         }

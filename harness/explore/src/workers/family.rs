@@ -19,7 +19,6 @@ const SUBCOMMAND: &str = "answer-family";
 
 /// The runs of a family.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FamilyQuestion {
     /// The first run.
     pub first: Question,

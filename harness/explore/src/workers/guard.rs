@@ -19,7 +19,6 @@ read -r _; end "$0""#;
 /// A process that ends a child of this process and the child's descendants, if this process dies.
 ///
 /// Dropping it leaves the child alone.
-#[doc(hidden)]
 pub struct Guard(Child);
 
 impl Guard {

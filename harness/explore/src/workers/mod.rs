@@ -29,7 +29,6 @@ const LAUNCHER_GRACE: Duration = Duration::from_secs(2);
 /// The exit status of a worker whose question has no answer. Another worker would reject it too.
 const REJECTED: i32 = 2;
 /// The output of such a worker if a real program cannot run.
-#[doc(hidden)]
 pub const CANNOT_RUN_ROW: &str = "{\"error\":\"cannot-run\"}\n";
 
 /// Starts workers.
@@ -46,7 +45,6 @@ pub struct Workers {
 }
 
 /// Why workers returned no outcome.
-#[doc(hidden)]
 pub enum Failure {
     /// The question is wrong, or the run panicked.
     Rejected(String),
@@ -69,13 +67,7 @@ impl Workers {
     ///
     /// # Errors
     /// The run cannot be built or panics, or all workers were lost.
-    pub fn execute(&self, request: &Request) -> Result<Outcome, String> {
-        self.execute_or_failure(request).map_err(Failure::into_text)
-    }
-
-    /// As [`Workers::execute`], with the kind of the failure.
-    #[doc(hidden)]
-    pub fn execute_or_failure(&self, request: &Request) -> Result<Outcome, Failure> {
+    pub fn execute(&self, request: &Request) -> Result<Outcome, Failure> {
         let trace = request.against.as_deref().unwrap_or_default().to_vec();
         let question = TraceFile { header: Question::of(request, &self.build), trace }.to_bytes();
         let question = question.map_err(|error| Failure::Rejected(error.to_string()))?;
@@ -86,17 +78,6 @@ impl Workers {
     ///
     /// # Errors
     /// A worker rejects the question, or all workers were lost.
-    pub fn exchange<T>(
-        &self,
-        subcommand: &str,
-        question: Vec<u8>,
-        parse: fn(&[u8]) -> Result<T, String>,
-    ) -> Result<T, String> {
-        self.exchange_or_failure(subcommand, question, parse).map_err(Failure::into_text)
-    }
-
-    /// As [`Workers::exchange`], with the kind of the failure.
-    #[doc(hidden)]
     pub fn exchange_or_failure<T>(
         &self,
         subcommand: &str,

@@ -26,7 +26,7 @@ impl FakeWorker {
             launcher: Some(format!("sh '{}'", self.0.path().join("launch").display())),
             timeout,
         };
-        workers.execute(&fixtures::request())
+        workers.execute(&fixtures::request()).map_err(Failure::into_text)
     }
 
     fn started(&self) -> usize {

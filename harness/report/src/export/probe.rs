@@ -5,7 +5,6 @@ use harness_scenario::outcome::buckets::{Bucket, MINUTE};
 
 /// The part of a run that a probe measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Period {
     /// The ten seconds with the lowest success ratio. They decide whether the objective is met.
     Worst,

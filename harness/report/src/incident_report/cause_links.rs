@@ -11,7 +11,7 @@ use harness_explore::counterfactual::removal::planned;
 use harness_explore::counterfactual::{self, Explanation};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::{Basis, Line, LineKind, step_line, summarize};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::{Link, OutagePeriod, Severity, StateClass, failure_totals};
 
 /// The number of outages in the graph, the largest first. The story has lines for these.

@@ -14,14 +14,13 @@ use super::axis::{Axis, Tick, round};
 use super::impact::{self, Impact};
 use super::{DRAWING_WIDTH, Report};
 use crate::terminal::duration;
-use harness_scenario::Outcome;
-use harness_scenario::internal::Calls;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH as BUCKET};
 use harness_scenario::outcome::event_kind::{ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
 use harness_scenario::outcome::{
     Event, FailurePlace, FailureReason, FailureSeries, JourneyOutcome, pod_service,
 };
 use harness_scenario::platform::Role;
+use harness_scenario::{Calls, Outcome};
 
 const LEFT: f64 = 130.0;
 const ROW: f64 = 26.0;

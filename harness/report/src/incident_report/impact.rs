@@ -185,7 +185,7 @@ pub fn objective(scenario: &Scenario, journey: &str) -> f64 {
 
 /// Returns whether a scenario has monitoring. Scenarios with etcd only have none.
 pub fn is_monitored(scenario: &Scenario) -> bool {
-    scenario.world == SystemKind::KUBERNETES
+    scenario.world == SystemKind::Kubernetes
 }
 
 fn journey_impact(

@@ -43,9 +43,7 @@ mod timeline_arrows;
 mod violation_logs;
 
 pub use analysis_files::Analyses;
-#[doc(hidden)]
 pub use page::findings_page;
-#[doc(hidden)]
 pub use passages::passages;
 pub use sealing::read_sealing;
 pub use sweep_file::read_maps;
@@ -80,18 +78,9 @@ impl Report<'_> {
         explanation.is_some_and(|explanation| explanation.digest == self.outcome.digest)
     }
 
-    /// Renders the report as HTML.
-    pub fn html(&self) -> String {
-        self.html_with_sealing(None)
-    }
-
-    /// As [`Report::html`], with the probability of the outage over time if `sealing` is about this run.
-    pub fn html_with_sealing(&self, sealing: Option<&Sealing>) -> String {
-        self.html_with_maps(sealing, &[])
-    }
-
-    /// As [`Report::html_with_sealing`], with the maps of a sweep.
-    pub fn html_with_maps(&self, sealing: Option<&Sealing>, maps: &[RecoveryMap]) -> String {
+    /// Renders the report as HTML, with the maps of a sweep. If `sealing` is about this run, the page
+    /// has the probability of the outage over time.
+    pub fn html(&self, sealing: Option<&Sealing>, maps: &[RecoveryMap]) -> String {
         page::html(self, sealing, maps)
     }
 
@@ -100,13 +89,8 @@ impl Report<'_> {
         page::picture(self)
     }
 
-    /// Renders a post-mortem in Markdown.
-    pub fn markdown(&self) -> String {
-        self.markdown_with_maps(&[])
-    }
-
-    /// As [`Report::markdown`], with the maps of a sweep.
-    pub fn markdown_with_maps(&self, maps: &[RecoveryMap]) -> String {
+    /// Renders a post-mortem in Markdown, with the maps of a sweep.
+    pub fn markdown(&self, maps: &[RecoveryMap]) -> String {
         markdown::markdown(self, maps)
     }
 }

@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use harness_scenario::FaultAction;
-use harness_scenario::internal::ActionKind;
 use harness_scenario::outcome::Event;
 use harness_scenario::outcome::history::{Ending, History, Operation};
+use harness_scenario::{ActionKind, FaultAction};
 use serde::Serialize;
 
 use super::axis::{Tick, round};

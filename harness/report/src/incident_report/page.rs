@@ -100,7 +100,6 @@ pub fn picture(report: &Report) -> Option<String> {
 }
 
 /// Renders the findings of `anatomy test`.
-#[doc(hidden)]
 pub fn findings_page(test: &serde_json::Value) -> String {
     render(
         "findings.html",

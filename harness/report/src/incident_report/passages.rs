@@ -45,11 +45,11 @@ pub fn passages(
 /// Renders the whole of each view, without the data that the HTML embeds.
 fn pages(report: &Report) -> [Passage; 4] {
     let Report { scenario, outcome, .. } = report;
-    let html = report.html();
+    let html = report.html(None, &[]);
     let pages = [
         (SCREEN, terminal::run_screen(scenario, outcome)),
         (VERBOSE, terminal::render_run(scenario, outcome)),
-        (MARKDOWN, report.markdown()),
+        (MARKDOWN, report.markdown(&[])),
         (HTML, html.split("<script").next().unwrap_or_default().to_owned()),
     ];
     pages.map(|(view, text)| passage(view, &strip_str(&text).to_string()))

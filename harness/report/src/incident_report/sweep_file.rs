@@ -17,12 +17,11 @@ pub fn read_maps(
     build: &str,
 ) -> Result<(Vec<RecoveryMap>, Vec<String>), String> {
     let at = |text: &str| format!("--sweep {}: {text}", path.display());
-    let mut all = sweep::read_rows(path, "--sweep").map_err(|error| error.to_string())?;
-    let inconclusive = all
-        .extract_if(.., |row| row.line.key.scenario == scenario.name && row.shows_nothing())
-        .count();
+    let mut all = sweep::read(path, "--sweep").map_err(|error| error.to_string())?;
+    let inconclusive =
+        all.extract_if(.., |row| row.key.scenario == scenario.name && row.shows_nothing()).count();
     let (lines, others): (Vec<SweepLine>, Vec<SweepLine>) =
-        all.into_iter().map(|row| row.line).partition(|line| line.key.scenario == scenario.name);
+        all.into_iter().partition(|line| line.key.scenario == scenario.name);
     if let ([], [other, ..]) = (&lines[..], &others[..]) {
         let (found, wanted) = (&other.key.scenario, &scenario.name);
         return Err(at(&format!("the scenario is {found}, not {wanted}; select it with --run")));

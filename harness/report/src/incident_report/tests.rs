@@ -46,7 +46,7 @@ fn with_report<T>(test: impl FnOnce(&Report) -> T) -> T {
 
 #[test]
 fn post_mortem_of_the_sample_run() {
-    insta::assert_snapshot!(with_report(|report| report.markdown()));
+    insta::assert_snapshot!(with_report(|report| report.markdown(&[])));
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn long_pages_list_the_named_causes() {
     let pages = with_report(|report| {
         let outcome = &crate::headline::with_triggers(report.outcome.clone());
         [
-            Report { outcome, ..*report }.markdown(),
+            Report { outcome, ..*report }.markdown(&[]),
             crate::terminal::render_run(report.scenario, outcome),
         ]
     });
@@ -69,7 +69,7 @@ fn long_pages_list_the_named_causes() {
 
 #[test]
 fn report_loads_no_other_files() {
-    let page = with_report(|report| report.html());
+    let page = with_report(|report| report.html(None, &[]));
     for reference in ["src=", "href=\"http", "@import", "url(http", "fetch("] {
         assert!(!page.contains(reference), "{reference}");
     }
@@ -81,7 +81,7 @@ fn report_loads_no_other_files() {
 
 #[test]
 fn report_contains_the_outcome_as_json() {
-    let page = with_report(|report| report.html());
+    let page = with_report(|report| report.html(None, &[]));
     let start = page.find("id=\"outcome\">").expect("the JSON is there") + "id=\"outcome\">".len();
     let json = &page[start..start + page[start..].find("</script>").expect("and ends")];
     let back: Outcome = serde_json::from_str(json).expect("an outcome");
@@ -109,11 +109,11 @@ fn texts_of_a_run_are_escaped() {
         analyses: &analyses,
         build: "",
     };
-    let page = report.html();
+    let page = report.html(None, &[]);
     for injected in ["<b>mallory", "<script>alert", "<img"] {
         assert!(!page.contains(injected), "{injected}");
     }
-    assert!(!report.markdown().contains("<b>"));
+    assert!(!report.markdown(&[]).contains("<b>"));
 }
 
 #[test]
@@ -151,8 +151,8 @@ fn report_of_an_empty_run_is_rendered() {
         analyses: &analyses,
         build: "",
     };
-    assert!(report.html().contains("all objectives met"));
-    assert!(report.markdown().contains("severity **ok**"));
+    assert!(report.html(None, &[]).contains("all objectives met"));
+    assert!(report.markdown(&[]).contains("severity **ok**"));
 }
 
 /// Returns the analyses of synthetic incidents with known causes.
@@ -162,7 +162,8 @@ fn found() -> Analyses {
 }
 
 fn find() -> Analyses {
-    let explained = |plan: &mut counterfactual::Plan| (plan.pairs, plan.timing) = (3, true);
+    let explained =
+        |plan: &mut harness_explore::explain::Plan| (plan.pairs, plan.timing) = (3, true);
     let mut explanation = harness_explore::fixtures::counterfactual::explained(explained);
     let mut analysis = harness_explore::fixtures::cutsets::Search::new(Severity::Total, None).run();
     let policies = policy::built_in(&fixtures::request().scenario);
@@ -184,7 +185,7 @@ fn page_of(analyses: &Analyses) -> String {
     let request = fixtures::request();
     let outcome = fixtures::outcome(&request);
     Report { scenario: &request.scenario, outcome: &outcome, events: &[], analyses, build: "" }
-        .html()
+        .html(None, &[])
 }
 
 /// The browser tests read this snapshot, too.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::{Report, cause_text};
 use crate::storyline;
 use harness_explore::story::{Line, LineKind, summarize};
-use harness_scenario::internal::causes::{Records, announcements};
+use harness_scenario::causes::{Records, announcements};
 use harness_scenario::outcome::{Chain, EventKind, Link, StepOutcome, TimelineEntry};
 use harness_scenario::{Outcome, Symptom};
 

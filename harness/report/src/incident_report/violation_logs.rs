@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anstream::adapter::strip_str;
-use harness_scenario::internal::commands::CLIENTS;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::commands::CLIENTS;
+use harness_scenario::lists::group_by;
 use harness_scenario::outcome::Event;
 use serde::Serialize;
 

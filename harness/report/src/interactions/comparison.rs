@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use harness_explore::interactions::comparison::{
     Change, ComparedWorkload, Comparison, Contrast, Measurement, Operation, Verdict,
 };
-use harness_scenario::internal::lists::{distinct, shorten};
+use harness_scenario::lists::{distinct, shorten};
 
 use super::finding::Row;
 use crate::incident_report::markdown::markup;

@@ -1,7 +1,7 @@
 //! Words a finding, its fix and its status for the terminal, HTML and JUnit.
 
 use harness_explore::interactions::{Edit, Fix, FixVerdict, Recheck, Status, Weakness};
-use harness_scenario::internal::lists::{distinct, group_by, shorten};
+use harness_scenario::lists::{distinct, group_by, shorten};
 use serde::Serialize;
 
 use super::wording::{list, seconds};

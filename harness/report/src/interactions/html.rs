@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use harness_explore::interactions::{Cell, Interactions, Single};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use minijinja::{Environment, UndefinedBehavior};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use crate::headline::Headline;
 use harness_explore::interactions::{Cell, Finding, FixVerdict, Interactions};
-use harness_scenario::internal::lists::shorten;
+use harness_scenario::lists::shorten;
 use harness_scenario::outcome::Severity;
 
 use super::finding;

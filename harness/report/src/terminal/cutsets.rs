@@ -8,7 +8,7 @@ use super::text::{Paint, command, heading, paint, paragraph};
 use super::{assumption_legend, mark_assumption, skipped};
 use harness_explore::scenario_cutsets::condition::{self, Condition};
 use harness_explore::scenario_cutsets::{CutSetAnalysis, CutSetSearchReport};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 

@@ -5,20 +5,8 @@ use super::table::Table;
 use harness_explore::fidelity::Row;
 use harness_scenario::{Scenario, escape};
 
-/// Renders the page.
-#[doc(hidden)]
-pub fn fidelity_table(scenario: &Scenario, compared: &[u64], rows: &[Row]) -> String {
-    fidelity_table_of("etcd", scenario, compared, rows)
-}
-
-/// As [`fidelity_table`], for any part of the system.
-#[doc(hidden)]
-pub fn fidelity_table_of(
-    part: &str,
-    scenario: &Scenario,
-    compared: &[u64],
-    rows: &[Row],
-) -> String {
+/// Renders the page for a part of the system, such as `etcd`.
+pub fn fidelity_table(part: &str, scenario: &Scenario, compared: &[u64], rows: &[Row]) -> String {
     let (name, different) =
         (escape::terminal(&scenario.name), rows.iter().filter(|it| !it.agrees).count());
     let mut page = match different {

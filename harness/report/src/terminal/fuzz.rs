@@ -12,10 +12,9 @@ use super::text::{command, heading, paragraph};
 use harness_analysis::stats::wilson;
 use harness_explore::counterfactual::removal::describe_action;
 use harness_explore::fuzz::{Failure, Finding, SavedFinding, Search};
-use harness_scenario::internal::lists::group_by;
-use harness_scenario::internal::stop_options;
+use harness_scenario::lists::group_by;
 use harness_scenario::outcome::{Goal, Severity};
-use harness_scenario::{Action, Scenario, escape};
+use harness_scenario::{Action, Scenario, escape, stop_options};
 
 type Find<'t> = (&'t SavedFinding<'t>, &'t Finding);
 

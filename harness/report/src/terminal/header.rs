@@ -5,8 +5,7 @@ use std::fmt::Write as _;
 use anstyle::Style;
 
 use super::text::{Paint, paint, paragraph};
-use harness_scenario::internal::given_programs;
-use harness_scenario::{Outcome, Scenario, escape, recipe};
+use harness_scenario::{Outcome, Scenario, escape, given_programs, recipe};
 
 const SETTINGS: &str = "settings";
 

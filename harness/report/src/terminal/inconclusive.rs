@@ -2,7 +2,7 @@
 
 use super::text::{command, counted, heading, paragraph};
 use harness_explore::runs::InconclusiveRun;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 
 /// The number of runs that are shown.
 const SHOWN_MAX: usize = 3;

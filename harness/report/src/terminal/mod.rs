@@ -33,24 +33,16 @@ pub use comparison::comparison;
 pub use cutsets::cut_sets;
 pub use explanation::explained;
 pub use fidelity::fidelity_table;
-#[doc(hidden)]
-pub use fidelity::fidelity_table_of;
 pub use fuzz::{fuzz_results, lasting_results};
-#[doc(hidden)]
 pub use inconclusive::inconclusive_runs;
 pub use odds::odds;
 pub use recovery_map::recovery_maps;
 pub(crate) use screen::overview;
-#[doc(hidden)]
 pub use screen::{explanation_screen, replay_screen, run_screen};
 pub use sealing::sealing;
 pub use sweep::summary;
-#[doc(hidden)]
-pub use sweep::summary_of_rows;
 pub use table::Table;
-#[doc(hidden)]
 pub use text::counted;
-#[doc(hidden)]
 pub use text::speedup;
 pub use text::{Paint, duration, p_value, thousands, wrap};
 pub(crate) use verdict::SPED_UP;
@@ -70,13 +62,11 @@ thread_local! {
 }
 
 /// Fits the pages that this thread renders to a narrower terminal.
-#[doc(hidden)]
 pub fn set_width(columns: usize) {
     COLUMNS.set(columns.clamp(WIDTH_MIN, WIDTH));
 }
 
 /// Returns the number of columns at which lines wrap.
-#[doc(hidden)]
 pub fn width() -> usize {
     COLUMNS.get()
 }

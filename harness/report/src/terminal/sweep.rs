@@ -7,20 +7,14 @@ use super::evidence::{assumed, note, seeds};
 use super::{counted, severity_style, thousands};
 use harness_analysis::stats::wilson;
 use harness_explore::assumptions::assumptions;
-use harness_explore::sweep::{SweepLine, SweepRow};
+use harness_explore::sweep::SweepLine;
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, escape};
 
 /// Counts over the runs of a sweep. Lost stream quotas are counted only if the scenario has a rare
-/// event that consists of them.
-pub fn summary(scenario: &Scenario, lines: &[SweepLine]) -> String {
-    let row = |line: &SweepLine| SweepRow { line: line.clone(), inconclusive: Vec::new() };
-    summary_of_rows(scenario, &Vec::from_iter(lines.iter().map(row)))
-}
-
-/// As [`summary`]. A share leaves out the runs for which its property is unknown.
-pub fn summary_of_rows(scenario: &Scenario, rows: &[SweepRow]) -> String {
-    let lines = Vec::from_iter(rows.iter().filter(|it| !it.shows_nothing()).map(|it| &it.line));
+/// event that consists of them. A share leaves out the runs for which its property is unknown.
+pub fn summary(scenario: &Scenario, rows: &[SweepLine]) -> String {
+    let lines = Vec::from_iter(rows.iter().filter(|it| !it.shows_nothing()));
     let runs = lines.len() as u64;
     let count =
         |hit: &dyn Fn(&SweepLine) -> bool| lines.iter().filter(|line| hit(line)).count() as u64;
@@ -42,10 +36,10 @@ pub fn summary_of_rows(scenario: &Scenario, rows: &[SweepRow]) -> String {
     }
     // The checkers need complete runs.
     let complete =
-        rows.iter().filter(|it| it.line.key.until.is_none() && !it.is_unchecked()).count() as u64;
+        rows.iter().filter(|it| it.key.until.is_none() && !it.is_unchecked()).count() as u64;
     let violated = count(&|line| !line.violations.is_empty());
     let share = match complete {
-        0 if rows.iter().any(SweepRow::is_unchecked) => {
+        0 if rows.iter().any(SweepLine::is_unchecked) => {
             "not checked, because no run was conclusive".to_owned()
         }
         0 => "not checked in incomplete runs".to_owned(),

@@ -5,10 +5,9 @@ use std::fmt::Write as _;
 use super::text::{Paint, duration, heading, paint, paragraph};
 use harness_explore::counterfactual::removal::planned;
 use harness_explore::story::fault_duration;
-use harness_scenario::Calendar;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, Lane};
 use harness_scenario::outcome::{ActSpan, EventKind, TimelineEntry, meta};
-use harness_scenario::{Outcome, Scenario};
+use harness_scenario::{Calendar, Outcome, Scenario};
 
 /// Longer names of actors are cut. `kube-controller-manager on master-1` fits.
 const ACTOR_WIDTH_MAX: usize = 36;

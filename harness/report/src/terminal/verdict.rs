@@ -9,7 +9,7 @@ use crate::figures;
 use crate::headline::{self, Headline};
 use harness_explore::counterfactual::removal::{is_repair, planned};
 use harness_explore::story::{clause, ending_steps, fault_duration, phrase, summarize};
-use harness_scenario::internal::lists::{group_by, shorten};
+use harness_scenario::lists::{group_by, shorten};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{Downtime, Severity, StepResult, TimelineEntry};
 use harness_scenario::recipe::{Change, Effect};

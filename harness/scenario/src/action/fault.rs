@@ -87,7 +87,6 @@ impl LossRate {
     const MAX: f64 = 90.0;
 
     /// Returns the rate of a percentage above 0 and at most 90.
-    #[doc(hidden)]
     pub fn of_percent(percent: f64) -> Option<Self> {
         let rate = (percent * 100.0).round() as u32;
         (rate > 0 && percent <= Self::MAX).then_some(LossRate(rate))
@@ -170,7 +169,6 @@ impl FaultAction {
     }
 
     /// Returns what the fault does to its targets.
-    #[doc(hidden)]
     pub fn effect(&self) -> FaultEffect {
         match self {
             Self::PowerOff(_)
@@ -191,7 +189,6 @@ impl FaultAction {
     }
 
     /// Returns how long the fault lasts; `None` if it does not end by itself.
-    #[doc(hidden)]
     pub fn lasts(&self) -> Option<Duration> {
         match self {
             FaultAction::Kill(_) | FaultAction::Trap(..) | FaultAction::DropConnections(..) => {

@@ -73,108 +73,108 @@ macro_rules! actions {
 // `needs` adds a `Requirement`. `fuzz` and `verify --random` draw by the order of the rows.
 actions! {
     /// Deploys a version. A new service starts with `replicas` pods.
-    Deploy "deploy", Operation, [KUBERNETES], ["service", "version", "replicas" = "2"];
+    Deploy "deploy", Operation, [Kubernetes], ["service", "version", "replicas" = "2"];
     /// Restores the previous version.
-    Rollback "rollback", Operation, [KUBERNETES], ["service"];
+    Rollback "rollback", Operation, [Kubernetes], ["service"];
     /// Changes the number of pods, from 0 to 100.
-    Scale "scale", Operation, [KUBERNETES], ["service", "replicas"];
+    Scale "scale", Operation, [Kubernetes], ["service", "replicas"];
     /// Deletes the proxies one by one, and their DaemonSet replaces them. `within` is the time from
     /// the first new proxy to the last.
-    RestartMesh "restart-mesh", Operation, [KUBERNETES], ["within"];
+    RestartMesh "restart-mesh", Operation, [Kubernetes], ["within"];
     /// Restarts the apiservers one by one.
-    RestartApiservers "restart-apiservers" or "apiserver-restart", Operation, [KUBERNETES], [];
+    RestartApiservers "restart-apiservers" or "apiserver-restart", Operation, [Kubernetes], [];
     /// Reports the step's `symptom` (required) and changes nothing.
-    Report "report", Operation, [KUBERNETES], [];
+    Report "report", Operation, [Kubernetes], [];
     /// Deletes all Services without endpoints.
-    DeleteEmptyServices "delete-empty-services", Operation, [KUBERNETES], [];
+    DeleteEmptyServices "delete-empty-services", Operation, [Kubernetes], [];
     /// Restarts the members one by one with `version`, which can also be the same or older.
-    EtcdUpgrade "etcd-upgrade", Operation, [KUBERNETES, STANDALONE], ["version"];
+    EtcdUpgrade "etcd-upgrade", Operation, [Kubernetes, Standalone], ["version"];
     /// Adds members one by one until there are `members`, at most 9. Never removes any.
-    EtcdGrow "etcd-grow", Operation, [KUBERNETES, STANDALONE], ["members"];
+    EtcdGrow "etcd-grow", Operation, [Kubernetes, Standalone], ["members"];
     /// Restarts the initial members (the apiservers' endpoints) one by one, or all members without
     /// Kubernetes.
-    EtcdRollingRestart "etcd-rolling-restart", Operation, [KUBERNETES, STANDALONE], [];
+    EtcdRollingRestart "etcd-rolling-restart", Operation, [Kubernetes, Standalone], [];
     /// Powers machines off. Unsynced data is lost.
-    PowerOff "power-off", Fault, [KUBERNETES, STANDALONE], ["on"];
+    PowerOff "power-off", Fault, [Kubernetes, Standalone], ["on"];
     /// Powers machines on and restarts their programs.
-    PowerOn "power-on", Repair, [KUBERNETES, STANDALONE], ["on"];
+    PowerOn "power-on", Repair, [Kubernetes, Standalone], ["on"];
     /// Kills the machines' system processes, which restart after a second. Pods keep running.
-    Kill "kill", Fault, [KUBERNETES, STANDALONE], ["on"];
+    Kill "kill", Fault, [Kubernetes, Standalone], ["on"];
     /// Pauses the machines' system processes.
-    Pause "pause", Fault, [KUBERNETES, STANDALONE], ["on", "duration"];
+    Pause "pause", Fault, [Kubernetes, Standalone], ["on", "duration"];
     /// Drops packets between two groups of machines; with `one-way = true`, only those sent by `from`.
-    Partition "partition" as "cut", Fault, [KUBERNETES, STANDALONE], ["from", "to", "one-way" = "", "duration" = ""];
+    Partition "partition" as "cut", Fault, [Kubernetes, Standalone], ["from", "to", "one-way" = "", "duration" = ""];
     /// Adds `amount` of latency between two groups.
-    SlowLink "slow-link", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
+    SlowLink "slow-link", Fault, [Kubernetes, Standalone], ["from", "to", "amount", "duration" = ""];
     /// Drops a percentage of packets between two groups, such as `"5%"` (at most 90 %). TCP
     /// retransmits them, so programs see delays.
-    PacketLoss "packet-loss", Fault, [KUBERNETES, STANDALONE], ["from", "to", "amount", "duration" = ""];
+    PacketLoss "packet-loss", Fault, [Kubernetes, Standalone], ["from", "to", "amount", "duration" = ""];
     /// Drops all packets on existing connections, without a reset. New connections work.
-    DropConnections "drop-connections" or "dropped-connections", Fault, [KUBERNETES, STANDALONE], ["from", "to"];
+    DropConnections "drop-connections" or "dropped-connections", Fault, [Kubernetes, Standalone], ["from", "to"];
     /// Adds `amount` of latency to each disk access. A real program waits only when it syncs.
-    SlowDisk "slow-disk", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
+    SlowDisk "slow-disk", Fault, [Kubernetes, Standalone], ["on", "amount", "duration" = ""];
     /// Fails writes that need more space.
-    DiskFull "disk-full" as "full-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
+    DiskFull "disk-full" as "full-disk", Fault, [Kubernetes, Standalone], ["on", "duration" = ""];
     /// Fails every disk access.
-    DiskError "disk-error" as "failing-disk", Fault, [KUBERNETES, STANDALONE], ["on", "duration" = ""];
+    DiskError "disk-error" as "failing-disk", Fault, [Kubernetes, Standalone], ["on", "duration" = ""];
     /// Sets the wall clock forward by `amount`.
-    ClockSkew "clock-skew" as "skew", Fault, [KUBERNETES, STANDALONE], ["on", "amount", "duration" = ""];
+    ClockSkew "clock-skew" as "skew", Fault, [Kubernetes, Standalone], ["on", "amount", "duration" = ""];
     /// Ends all faults and powers all machines on.
-    Heal "heal", Repair, [KUBERNETES, STANDALONE], [];
+    Heal "heal", Repair, [Kubernetes, Standalone], [];
     /// Changes a service's keys with a rollout through the API.
-    Configure "configure", Change, [KUBERNETES], ["service", "set"];
+    Configure "configure", Change, [Kubernetes], ["service", "set"];
     /// Changes `[control-plane]` keys.
-    ConfigureControlPlane "configure-control-plane", Change, [KUBERNETES], ["set"];
+    ConfigureControlPlane "configure-control-plane", Change, [Kubernetes], ["set"];
     /// Deletes a service's Deployment or DaemonSet; `deploy` recreates it. Needs Kubernetes 1.35.
-    Remove "remove", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
+    Remove "remove", Change, [Kubernetes] needs CurrentKubernetes, ["service"];
     /// Registers a webhook for a service whose role is `webhook`. Needs Kubernetes 1.35.
-    InstallWebhook "install-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service", "set" = ""];
+    InstallWebhook "install-webhook", Change, [Kubernetes] needs CurrentKubernetes, ["service", "set" = ""];
     /// Unregisters a webhook. Needs Kubernetes 1.35.
-    RemoveWebhook "remove-webhook", Change, [KUBERNETES] needs CurrentKubernetes, ["service"];
+    RemoveWebhook "remove-webhook", Change, [Kubernetes] needs CurrentKubernetes, ["service"];
     /// Cordons workers and deletes their pods, except DaemonSet pods.
-    Drain "drain", Change, [KUBERNETES], ["on"];
+    Drain "drain", Change, [Kubernetes], ["on"];
     /// Makes workers schedulable again.
-    Uncordon "uncordon", Change, [KUBERNETES], ["on"];
+    Uncordon "uncordon", Change, [Kubernetes], ["on"];
     /// Stops each master in turn for `duration`.
-    UpgradeMasters "upgrade-masters", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
+    UpgradeMasters "upgrade-masters", Change, [Kubernetes], ["version" = "", "duration" = "1m"];
     /// Drains each worker in turn and powers it off for `duration`.
-    UpgradeNodes "upgrade-nodes", Change, [KUBERNETES], ["version" = "", "duration" = "1m"];
+    UpgradeNodes "upgrade-nodes", Change, [Kubernetes], ["version" = "", "duration" = "1m"];
     /// Compacts and defragments etcd, and disarms its alarms.
-    EtcdDefrag "etcd-defrag", Change, [KUBERNETES], [];
+    EtcdDefrag "etcd-defrag", Change, [Kubernetes], [];
     /// Adds `rate` requests per second to an `app` journey.
-    Surge "surge", Change, [KUBERNETES], ["journey", "rate", "duration"];
+    Surge "surge", Change, [Kubernetes], ["journey", "rate", "duration"];
     /// Creates or updates objects. `manifest` takes the same values as `manifests`.
-    Apply "apply", Change, [KUBERNETES] needs CurrentKubernetes, ["manifest"];
+    Apply "apply", Change, [Kubernetes] needs CurrentKubernetes, ["manifest"];
     /// Merges the YAML in `patch` into objects. A list is applied as a JSON patch.
-    Patch "patch", Change, [KUBERNETES] needs CurrentKubernetes, ["object", "namespace" = "", "selector" = "", "patch"];
+    Patch "patch", Change, [Kubernetes] needs CurrentKubernetes, ["object", "namespace" = "", "selector" = "", "patch"];
     /// Deletes the objects that `object` selects, or those in `manifest`.
-    Delete "delete", Change, [KUBERNETES] needs CurrentKubernetes, ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
+    Delete "delete", Change, [Kubernetes] needs CurrentKubernetes, ["object" = "", "namespace" = "", "selector" = "", "manifest" = ""];
     /// The workers in `on` cannot pull the images that match `image`.
-    PullError "pull-error", Fault, [KUBERNETES] needs CurrentKubernetes, ["on" = "all nodes", "image" = "*", "duration" = ""];
+    PullError "pull-error", Fault, [Kubernetes] needs CurrentKubernetes, ["on" = "all nodes", "image" = "*", "duration" = ""];
     /// Prints and injects a random fault schedule that spans `within`.
-    Chaos "chaos", Fault, [STANDALONE], ["within"];
+    Chaos "chaos", Fault, [Standalone], ["within"];
     /// Removes a member and adds one on a new machine.
-    EtcdReplace "etcd-replace", Operation, [STANDALONE], ["on"];
+    EtcdReplace "etcd-replace", Operation, [Standalone], ["on"];
     /// Removes unresponsive members one by one, until etcd rejects a removal.
-    RemoveSilentMembers "remove-silent-members", Operation, [STANDALONE], [];
+    RemoveSilentMembers "remove-silent-members", Operation, [Standalone], [];
     /// Removes unresponsive members, then adds replacements in zones that have power.
-    ReplaceSilentMembers "replace-silent-members", Operation, [STANDALONE], [];
+    ReplaceSilentMembers "replace-silent-members", Operation, [Standalone], [];
     /// Sends one write to `member` and reports the result.
-    Put "put", Operation, [STANDALONE], ["member"];
+    Put "put", Operation, [Standalone], ["member"];
     /// Sends one read to `member` and reports the result.
-    Get "get", Operation, [STANDALONE], ["member", "serializable" = ""];
+    Get "get", Operation, [Standalone], ["member", "serializable" = ""];
     /// Compares the store with all acknowledged writes.
-    Audit "audit", Operation, [STANDALONE], [];
+    Audit "audit", Operation, [Standalone], [];
     /// Stops a thread [inside a real Go program](real-programs/reference.md#points-and-traps), then
     /// kills the program. Needs `point` or `function`.
-    Trap "trap", Fault, [KUBERNETES, STANDALONE] needs RealPrograms, ["on", "function" = "", "point" = ""];
+    Trap "trap", Fault, [Kubernetes, Standalone] needs RealPrograms, ["on", "function" = "", "point" = ""];
     /// Runs a [command](real-programs/reference.md#commands-as-faults) on the machines. `undo` runs
     /// when the fault ends.
-    Command "command", Fault, [STANDALONE] needs RealPrograms, ["on", "command", "undo" = "", "duration" = ""];
+    Command "command", Fault, [Standalone] needs RealPrograms, ["on", "command", "undo" = "", "duration" = ""];
     /// Flips one bit in a real program's [data file](real-programs/reference.md#damaged-files).
-    FlipBit "flip-bit", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
+    FlipBit "flip-bit", Fault, [Standalone] needs RealPrograms, ["on", "file"];
     /// Truncates a real program's data file.
-    TruncateFile "truncate-file", Fault, [STANDALONE] needs RealPrograms, ["on", "file"];
+    TruncateFile "truncate-file", Fault, [Standalone] needs RealPrograms, ["on", "file"];
 }
 
 impl ActionKind {

@@ -11,7 +11,6 @@ pub(crate) mod fault;
 pub(crate) mod kind;
 mod notation;
 pub(crate) mod object;
-pub(crate) mod placement;
 pub(crate) mod programs;
 pub(crate) mod target;
 
@@ -116,7 +115,6 @@ impl Action {
     }
 
     /// Returns its effect if it injects or ends faults.
-    #[doc(hidden)]
     pub fn fault_effect(&self) -> Option<FaultEffect> {
         if let Action::Fault(fault) = self { Some(fault.effect()) } else { None }
     }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::action::kind::ActionKind as Kind;
 use crate::action::notation::{Parts, text};
-use crate::internal::lists::shorten;
+use crate::lists::shorten;
 use crate::placeholder;
 
 /// The objects that a sentence names before it counts the others.
@@ -102,7 +102,6 @@ impl ObjectAction {
 
     /// Whether a key or value of the parsed manifest or patch contains `word`. Values count because a JSON patch
     /// path or a `$(…)` expression can name a field.
-    #[doc(hidden)]
     pub fn may_write(&self, word: &str) -> bool {
         let parsed = match self {
             Self::Apply(text) => manifest::documents(text),

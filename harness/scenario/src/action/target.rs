@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use crate::action::placement::Placement;
 use crate::action::programs::Programs;
 use crate::placeholder;
 use crate::settings::Settings;
@@ -32,6 +31,8 @@ pub enum ResolvedTarget {
     Machines(&'static str, u32, u32),
     /// The load balancer in front of the apiservers.
     LoadBalancer,
+    /// The load balancer between the users and the workers.
+    UsersLoadBalancer,
     /// The `n`th machine for members, from 1.
     Member(u32),
     /// The machines of the first `n` members that have power.
@@ -47,17 +48,26 @@ pub enum ResolvedTarget {
     /// A machine of a `[[machine]]` table, all of that table, or a role.
     Named(String),
     /// The program that holds the Lease `NAMESPACE/NAME`, or its machine.
-    #[doc(hidden)]
     Holder(String),
+    /// The worker with the most pods of a service.
+    NodeOf(String),
+    /// The zone with the most pods of a service.
+    ZoneOf(String),
 }
 
 /// The beginning of the text of [`ResolvedTarget::Holder`].
 pub(crate) const HOLDER: &str = "the holder of ";
 const LOAD_BALANCER: &str = "load-balancer";
-/// The [`ResolvedTarget::Named`] for the load balancer between the users and the workers.
-pub const USERS_LOAD_BALANCER: &str = "users-load-balancer";
+const USERS_LOAD_BALANCER: &str = "users-load-balancer";
+const NODE_OF: &str = "the node that runs ";
+const ZONE_OF: &str = "the zone that runs ";
 
 impl ResolvedTarget {
+    /// Returns the service of a text such as `the node that runs api`.
+    pub fn followed_service(text: &str) -> Option<&str> {
+        text.strip_prefix(NODE_OF).or(text.strip_prefix(ZONE_OF))
+    }
+
     fn parse(text: &str, zones: &[String]) -> Option<Self> {
         let mut parts = text.split(',').map(|part| Self::parse_one(part.trim(), zones));
         match (parts.next()?, parts.next()) {
@@ -89,6 +99,12 @@ impl ResolvedTarget {
     }
 
     fn parse_machines(text: &str, zones: &[String]) -> Option<Self> {
+        if let Some(service) = text.strip_prefix(NODE_OF) {
+            return Some(ResolvedTarget::NodeOf(service.to_owned()));
+        }
+        if let Some(service) = text.strip_prefix(ZONE_OF) {
+            return Some(ResolvedTarget::ZoneOf(service.to_owned()));
+        }
         let number = |text: &str| text.parse().ok().filter(|n| (1..=20).contains(n));
         // "of the rest" is the older form.
         let suffixes = [" running members", " running member", " of the rest"];
@@ -102,7 +118,7 @@ impl ResolvedTarget {
             "the leader" => ResolvedTarget::Leader,
             "a follower" => ResolvedTarget::Follower,
             LOAD_BALANCER | "api-load-balancer" => ResolvedTarget::LoadBalancer,
-            _ if Placement::named(text).is_some() => ResolvedTarget::Named(text.to_owned()),
+            USERS_LOAD_BALANCER => ResolvedTarget::UsersLoadBalancer,
             _ => match (count, text.split_once(' ')) {
                 (Some(count), _) => ResolvedTarget::FirstRunning(number(count)?),
                 (None, Some(("member", n))) => ResolvedTarget::Member(number(n)?),
@@ -147,7 +163,10 @@ impl fmt::Display for ResolvedTarget {
             }
             ResolvedTarget::Named(name) => f.write_str(name),
             ResolvedTarget::Holder(lease) => write!(f, "{HOLDER}{lease}"),
+            ResolvedTarget::NodeOf(service) => write!(f, "{NODE_OF}{service}"),
+            ResolvedTarget::ZoneOf(service) => write!(f, "{ZONE_OF}{service}"),
             ResolvedTarget::LoadBalancer => f.write_str(LOAD_BALANCER),
+            ResolvedTarget::UsersLoadBalancer => f.write_str(USERS_LOAD_BALANCER),
             ResolvedTarget::Member(n) => write!(f, "member {n}"),
             ResolvedTarget::FirstRunning(1) => f.write_str("1 running member"),
             ResolvedTarget::FirstRunning(n) => write!(f, "{n} running members"),
@@ -191,7 +210,6 @@ impl Target {
     }
 
     /// As [`Target::select`], in a scenario in which these words are the names of machines.
-    #[doc(hidden)]
     pub fn select_among(
         &self,
         settings: &Settings,
@@ -240,7 +258,6 @@ impl Target {
     }
 
     /// Returns it as it is written.
-    #[doc(hidden)]
     pub fn text(&self) -> &str {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! Typed data for released structs that have only a message and cannot gain a field.
+//! The kinds of downtimes, failures and violations, which format 1 stores beside their messages.
 
 use std::collections::BTreeSet;
 

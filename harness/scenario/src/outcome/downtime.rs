@@ -7,7 +7,6 @@ use crate::{Calendar, describe_duration};
 /// A part of the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ControlPlanePart {
     /// The etcd cluster.
     Etcd,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::event_kind::{APISERVER_TIMEOUT, ENDPOINTS_UPDATE_FAILED, POD_MOUNT_FAILED};
 use super::meta;
 use super::step_result::{StepId, StepResult};
-use crate::internal::ActionKind;
+use crate::ActionKind;
 use crate::{Action, Scenario, Step};
 
 /// A `tracing` event of a run. `--events` writes one per line.
@@ -32,7 +32,6 @@ pub struct Event {
 
 impl Event {
     /// If this is a line of a real program's output, returns its machine, or its `POD` or `POD/CONTAINER`.
-    #[doc(hidden)]
     pub fn output_source(&self) -> Option<&str> {
         match self.kind.as_str() {
             "program.line" => Some(&self.machine),
@@ -96,13 +95,11 @@ impl TimelineEntry {
     }
 
     /// Returns what happened, without the detail and counts.
-    #[doc(hidden)]
     pub fn summary(&self) -> &str {
         self.field(meta::SUMMARY).unwrap_or(&self.text)
     }
 
     /// Returns whether this entry announces `fault`.
-    #[doc(hidden)]
     pub fn announces(&self, fault: &FaultRecord) -> bool {
         self.field(meta::FAULTS).is_some_and(|ids| ids.split(' ').any(|id| id == fault.id))
     }
@@ -237,7 +234,6 @@ impl StepOutcome {
     }
 
     /// Returns the step as `scenario` defines it.
-    #[doc(hidden)]
     pub fn planned_in<'s>(&self, scenario: &'s Scenario) -> Option<&'s Step> {
         scenario.act(&self.act)?.steps.get(self.index)
     }
@@ -304,7 +300,6 @@ pub struct FaultRecord {
 }
 
 // `kind` is a stored identifier. A test in harness-world checks these values against the simulator.
-#[doc(hidden)]
 impl FaultRecord {
     /// Returns whether the fault drops or holds all packets on a path.
     pub fn blocks_packets(&self) -> bool {

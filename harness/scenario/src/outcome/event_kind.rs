@@ -15,12 +15,6 @@ pub struct EventKind {
     pub lane: Lane,
     /// The sign with which reports draw it.
     pub tone: Tone,
-    /// The event kinds that this kind can cause. The values are frozen, and anatomy no longer uses them.
-    #[deprecated(
-        since = "0.4.0",
-        note = "a run records its causes and effects under `accounts` in its JSON"
-    )]
-    pub causes: &'static [&'static str],
     /// The symptom that operators recognize by it.
     pub symptom: Option<Symptom>,
     /// Whether the first such event of the main act is a link of the causal chain.
@@ -72,18 +66,8 @@ pub enum Tone {
 }
 
 impl EventKind {
-    #[expect(deprecated, reason = "fills the deprecated field")]
     const fn new(name: &'static str, repetition: Repetition, lane: Lane, tone: Tone) -> Self {
-        EventKind {
-            name,
-            repetition,
-            lane,
-            tone,
-            causes: crate::former_causes::of(name),
-            symptom: None,
-            is_link: false,
-            is_lasting: false,
-        }
+        EventKind { name, repetition, lane, tone, symptom: None, is_link: false, is_lasting: false }
     }
 
     const fn shows(self, symptom: Symptom) -> Self {

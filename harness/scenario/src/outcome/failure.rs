@@ -10,7 +10,6 @@ use crate::Scenario;
 /// How a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum FailureReason {
     /// The answer was right, and slower than the journey's `latency`.
     Late,
@@ -29,7 +28,6 @@ pub enum FailureReason {
 /// The part of a request's path at which it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum FailurePlace {
     /// A pod or a server of the service.
     Service,
@@ -71,7 +69,6 @@ impl Failure {
     }
 
     /// As [`Failure::describe_in`], for a single request.
-    #[doc(hidden)]
     pub fn describe_one_in(&self, scenario: &Scenario) -> String {
         self.describe_with(scenario.has_mesh(), "was")
     }
@@ -126,7 +123,6 @@ pub struct FailureSeries {
 
 /// The requests of an outage that failed in one way.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FailureCount {
     /// The reason and the place.
     #[serde(flatten)]
@@ -139,7 +135,6 @@ pub struct FailureCount {
 
 /// The requests of several journeys that failed in the same way within a period.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct FailureTotal<'o> {
     /// The reason and the place.
     pub failure: &'o Failure,

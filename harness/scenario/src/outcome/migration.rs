@@ -4,10 +4,9 @@
 //! wrote, so do not update them when you reword a message.
 
 use super::{
-    CANNOT_RUN, Classification, DowntimeKind, DowntimeReason, FailureReason, FaultRecord, Outcome,
+    Classification, DowntimeKind, DowntimeReason, FailureReason, FaultRecord, Outcome,
     TimelineEntry, meta,
 };
-use crate::internal::RunError;
 
 /// Adds the classification and the `meta.*` fields to an outcome that was stored without them.
 pub fn upgrade(mut outcome: Outcome) -> Outcome {
@@ -27,14 +26,6 @@ pub fn upgrade(mut outcome: Outcome) -> Outcome {
         ..Classification::default()
     });
     outcome
-}
-
-/// Classifies the error of a `Runner`, whose released signature returns only a string.
-pub fn run_error(message: String) -> RunError {
-    match message.split_once(": ") {
-        Some((CANNOT_RUN, why)) => RunError::CannotRun(why.to_owned()),
-        _ => RunError::Failed(message),
-    }
 }
 
 fn downtime_kind(why: &str) -> DowntimeKind {
@@ -135,12 +126,5 @@ mod tests {
         assert_eq!(upgrade(outcome.clone()), outcome);
         let old = upgrade(Outcome { classification: None, ..outcome });
         assert_eq!([0, 1].map(|n| old.is_nxdomain(n)), [false, true]);
-    }
-
-    #[test]
-    fn runner_errors_keep_their_kind() {
-        let message = RunError::CannotRun("a: b".to_owned()).to_string();
-        assert!(matches!(run_error(message), RunError::CannotRun(why) if why == "a: b"));
-        assert!(matches!(run_error("a: b".to_owned()), RunError::Failed(_)));
     }
 }

@@ -17,12 +17,9 @@ mod failing;
 mod failure;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
-#[doc(hidden)]
 pub mod history;
 mod journeys;
-#[doc(hidden)]
 pub mod meta;
-#[doc(hidden)]
 pub mod migration;
 mod outages;
 mod periods;
@@ -37,16 +34,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Format, Request, Scenario, Settings, escape};
 
-#[doc(hidden)]
 pub use account::{Account, Chain, Link};
 pub use buckets::Sample;
-#[doc(hidden)]
 pub use classification::{Classification, DowntimeKind, DowntimeReason};
 pub use component::{ComponentState, Machine, StateChange};
-#[doc(hidden)]
 pub use course::Period;
 pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
-#[doc(hidden)]
 pub use edges::{Edge, Edges};
 pub use event::{
     ActSpan, Event, Evidence, FaultRecord, PoolState, StepOutcome, TimelineEntry, Violation,
@@ -57,16 +50,13 @@ pub use failure::{
     Failure, FailureCount, FailurePlace, FailureReason, FailureSeries, FailureTotal, failure_totals,
 };
 pub use journeys::{JourneyOutcome, MissedObjectives};
-#[doc(hidden)]
 pub use outages::Tally;
 pub use outages::{FailingJourney, OutagePeriod};
 pub use phases::{Outage, Phase};
-pub use real_programs::{CANNOT_RUN, ProgramLog, RealPrograms};
-#[doc(hidden)]
 pub use real_programs::{DownServer, Gap, GapKind, Goal, OperationSummary};
+pub use real_programs::{ProgramLog, RealPrograms};
 pub use service::{ServiceFigures, ServiceOutcome};
 pub use severity::{Reached, Severity, reached};
-#[doc(hidden)]
 pub use state::{CpuWait, Reference, State, StateClass, StateKind};
 pub use step_result::{StepId, StepResult};
 
@@ -362,12 +352,6 @@ impl Outcome {
         self.pools.iter().filter(|pool| pool.stuck)
     }
 
-    /// Describes the steps whose faults all had no effect, and such faults without a step.
-    pub fn faults_without_effect(&self) -> Vec<String> {
-        let inert = self.effects_of_steps().into_iter().filter(|(.., effects)| *effects == 0);
-        inert.map(|(_, text, _)| text).collect()
-    }
-
     /// Describes the steps without effect, and the faults without effect that are no step of their
     /// own: those of `chaos`, and all in an outcome that has no results of steps.
     pub fn without_effect(&self, calendar: &crate::Calendar) -> Vec<String> {
@@ -464,7 +448,6 @@ impl Outcome {
 }
 
 /// Returns the shell command that applies the subcommand `verb` to a run.
-#[doc(hidden)]
 pub fn command(verb: &str, scenario: &Scenario, settings: &Settings, seed: u64) -> String {
     let sets = settings.to_arguments(scenario);
     format!("anatomy {verb} {} --seed {seed}{sets}", argument(scenario))
@@ -512,7 +495,10 @@ mod tests {
             fault("a cut", "partition", 2.0, 0),
             fault("", "kill", 3.0, 0),
         ];
-        assert_eq!(outcome.faults_without_effect(), ["partition: a cut", "fault f1 (kill)"]);
+        assert_eq!(
+            outcome.without_effect(&fixtures::request().scenario.calendar),
+            ["partition: a cut", "fault f1 (kill)"]
+        );
     }
 
     #[test]
@@ -528,8 +514,11 @@ mod tests {
         let mut outcome = fixtures::outcome(&fixtures::request());
         outcome.steps = vec![StepOutcome { times: Some(3), ..StepOutcome::default() }];
         outcome.faults = [1.0, 2.0, 3.0].map(|start| fault(start, 0)).into();
-        assert_eq!(outcome.faults_without_effect(), ["killed: etcd on etcd-1 is killed, 3 times"]);
+        assert_eq!(
+            outcome.without_effect(&fixtures::request().scenario.calendar),
+            ["killed: etcd on etcd-1 is killed, 3 times"]
+        );
         outcome.faults[1].effects = 1;
-        assert_eq!(outcome.faults_without_effect(), [""; 0]);
+        assert_eq!(outcome.without_effect(&fixtures::request().scenario.calendar), [""; 0]);
     }
 }

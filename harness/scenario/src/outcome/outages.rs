@@ -19,7 +19,6 @@ const NEAR: i64 = 30;
 
 /// The time in which one journey fails, in seconds from the scenario's zero.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FailingJourney {
     /// The journey.
     pub name: String,
@@ -31,7 +30,6 @@ pub struct FailingJourney {
 
 /// An outage: journeys that begin and cease to fail together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct OutagePeriod {
     /// The start, in seconds from the scenario's zero.
     pub start: i64,
@@ -61,15 +59,12 @@ pub struct OutagePeriod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed: Option<i64>,
     /// Its times to the second, if they differ from the bucket boundaries `start` and `end`.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<Range<i64>>,
     /// Its counts for those times, if they differ from the ones above.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recount: Option<Tally>,
     /// The states behind its failed requests, if the run recorded them.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<Account>,
 }
@@ -88,7 +83,6 @@ pub struct Tally {
 impl Outage {
     /// Returns the time from the beginning of the first outage to the end of the last. `severe` is that of
     /// [`Outcome::outage`], which leaves out the journeys that are not critical.
-    #[doc(hidden)]
     pub fn spanning(severe: Option<Outage>, all: &[OutagePeriod]) -> Option<Outage> {
         let each = all.iter().map(|one| Outage {
             began: one.start,
@@ -105,20 +99,17 @@ impl Outage {
 
 impl OutagePeriod {
     /// Returns the times that every view shows.
-    #[doc(hidden)]
     pub fn times(&self) -> Range<i64> {
         self.exact.clone().unwrap_or(self.start..self.end)
     }
 
     /// Returns the range of the starts of the buckets that overlap [`Self::times`].
-    #[doc(hidden)]
     pub fn bucket_starts(&self) -> Range<i64> {
         let Range { start, end } = self.times();
         start - start.rem_euclid(WIDTH)..end
     }
 
     /// Returns the counts that every view shows.
-    #[doc(hidden)]
     pub fn tally(&self) -> Tally {
         self.recount.clone().unwrap_or_else(|| Tally {
             failed: self.failed,
@@ -142,7 +133,6 @@ impl OutagePeriod {
     }
 
     /// Returns whether a journey fails in it.
-    #[doc(hidden)]
     pub fn has_journey(&self, name: &str) -> bool {
         self.journeys.iter().any(|journey| journey.name == name)
     }

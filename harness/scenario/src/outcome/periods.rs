@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::Edges;
 use super::buckets::{MINUTE, WIDTH};
-use crate::internal::lists::shorten;
+use crate::lists::shorten;
 use crate::{Calendar, describe_duration};
 
 /// The number of periods that a description lists.

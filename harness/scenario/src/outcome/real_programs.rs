@@ -7,12 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::history::{Ending, History};
 
-/// The beginning of the error of a run whose real programs cannot run. That is wrong use, and no result.
-pub const CANNOT_RUN: &str = "cannot run a real program";
-
 /// The real programs of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RealPrograms {
     /// Why real time has decided something, so that the same seed can give another run; none if it has not.
     pub not_exact: Option<String>,
@@ -21,34 +17,27 @@ pub struct RealPrograms {
     /// The output of those that have crashed or failed.
     pub logs: Vec<ProgramLog>,
     /// The servers that have exited and are down at the end of the run.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub down: Vec<DownServer>,
     /// The assertions of the programs that some run of a search should meet.
-    #[doc(hidden)]
     #[serde(default, rename = "assertions", skip_serializing_if = "Vec::is_empty")]
     pub goals: Vec<Goal>,
     /// Why the printed operations on a register or a set could not be checked.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<String>,
     /// What makes the run inconclusive. A stored outcome has only the texts.
-    #[doc(hidden)]
     #[serde(skip)]
     pub gaps: Vec<Gap>,
     /// The results of the printed operations, if there are any.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations: Option<OperationSummary>,
     /// The operations that clients have printed. A stored outcome lacks them.
-    #[doc(hidden)]
     #[serde(skip)]
     pub history: Arc<History>,
 }
 
 impl RealPrograms {
     /// Turns some gaps into notes, so that they do not fail the run.
-    #[doc(hidden)]
     pub fn waive(&mut self, is_waived: impl Fn(GapKind) -> bool) {
         self.notes.extend(self.gaps.extract_if(.., |it| is_waived(it.kind)).map(|it| it.text));
     }
@@ -62,7 +51,7 @@ pub struct DownServer {
     /// Describes its last exit.
     pub text: String,
     /// The time and identity of that exit.
-    pub exit: crate::internal::ViolationDetail,
+    pub exit: crate::ViolationDetail,
     /// Whether it stopped for good with status 0, which is not a crash, although its disk is undamaged.
     pub silent: bool,
 }

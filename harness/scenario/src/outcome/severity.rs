@@ -189,7 +189,6 @@ fn all_down(table: &Table, journeys: &[Journey]) -> Vec<Option<bool>> {
 
 impl Scenario {
     /// Names the journeys that all fail in a total outage: `every journey through the mesh`.
-    #[doc(hidden)]
     pub fn every_journey(&self) -> String {
         let is_plain = self.manifests.is_given || !self.has_etcd();
         match is_plain {

@@ -10,7 +10,6 @@ const DETAIL_MAX: usize = 120;
 
 /// Something that held for one subject during one period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct State {
     /// What held.
     pub kind: StateKind,
@@ -35,7 +34,6 @@ pub struct State {
 
 /// The wait for a free core in seconds, sampled once a second.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CpuWait {
     /// The median wait.
     pub median: f64,
@@ -71,7 +69,6 @@ macro_rules! state_kinds {
     ($($kind:ident $name:literal $class:ident $text:literal;)*) => {
         /// What a state says about its subject.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[non_exhaustive]
         pub enum StateKind {
             $(#[doc = concat!("`", $text, "`")] #[serde(rename = $name)] $kind,)*
             /// A kind that a later release has stored.

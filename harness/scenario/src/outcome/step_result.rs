@@ -14,7 +14,6 @@ pub struct StepId {
 /// The result of a step that was due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum StepResult {
     /// The outcome was stored by a release that did not record results.
     #[default]

@@ -18,11 +18,9 @@ pub trait Schema: Default {
     const KEYS: &[&str];
 
     /// The description and the default of each key. A default can be empty.
-    #[doc(hidden)]
     const DESCRIPTIONS: &[(&str, &str)] = &[];
 
     /// Returns the values that a key can have, or `None` if it is a list of names.
-    #[doc(hidden)]
     fn allowed(_key: &str) -> Option<Allowed> {
         None
     }
@@ -54,7 +52,6 @@ macro_rules! schema {
     }) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq)]
-        #[non_exhaustive]
         pub struct $name {
             $($(#[doc = $line])* pub $field: $type,)*
         }

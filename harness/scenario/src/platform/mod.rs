@@ -18,12 +18,10 @@ use keys::{
 
 pub use keys::{Keys, Schema, describe_size};
 pub use profile::{ApiRequest, Connection, Profile, Role};
-#[doc(hidden)]
 pub use route_stream::RouteStream;
 
 /// The optional keys of a scenario, before any step changes them.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Platform {
     /// The keys of a [`Profile`], for the services that have any.
     pub services: BTreeMap<String, Keys>,

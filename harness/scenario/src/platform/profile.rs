@@ -45,7 +45,6 @@ const API_REQUESTS: [(&str, ApiRequest); 4] = [
 
 /// How a pod's calls are spread over the pods of the service that it calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Connection {
     /// Each call goes to a random ready pod.
     PerCall,

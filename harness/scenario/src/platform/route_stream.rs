@@ -7,15 +7,17 @@ use super::{Nodes, Profile, Schema};
 use crate::{Action, ChangeAction, Scenario};
 
 /// How a pod or a worker takes its routes from another service.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RouteStream {
+    /// The service that sends the routes: `routes-from`.
     pub source: String,
     /// Empty for all services.
     pub destinations: Vec<String>,
+    /// The value of `routes-grace`.
     pub grace: Option<Duration>,
+    /// The value of `routes-keepalive`.
     pub keepalive: Option<Duration>,
+    /// The value of `routes-failover`.
     pub fails_over: bool,
 }
 
@@ -23,7 +25,6 @@ macro_rules! impl_route_stream {
     ($($table:ty),*) => {$(
         impl $table {
             /// Returns the `routes-*` keys, if they name a source.
-            #[doc(hidden)]
             pub fn route_stream(&self) -> Option<RouteStream> {
                 Some(RouteStream {
                     source: self.routes_from.clone()?,
@@ -40,7 +41,6 @@ impl_route_stream!(Profile, Nodes);
 
 impl Scenario {
     /// Returns the services that a table or a step names in `routes-from`.
-    #[doc(hidden)]
     pub fn route_sources(&self) -> BTreeSet<String> {
         let later = self.steps().filter_map(|step| match &step.action {
             Action::Change(ChangeAction::Configure(_, keys)) => Some(keys),
@@ -52,7 +52,6 @@ impl Scenario {
     }
 
     /// Whether a service is a DaemonSet.
-    #[doc(hidden)]
     pub fn runs_on_every_node(&self, service: &str) -> bool {
         match self.manifests.workload(service) {
             Some(workload) => workload.replicas.is_none(),

@@ -9,8 +9,8 @@ use super::file;
 use super::inventory::Inventory;
 use super::keys;
 use super::values::{self, Named, duration};
+use crate::ActionKind;
 use crate::error::{Problem, not_among, problem};
-use crate::internal::ActionKind;
 use crate::platform::{ControlPlane, Keys, Profile, Schema, Webhook};
 use crate::{
     Action, ChangeAction, EtcdctlAction, Factor, FaultAction, LossRate, ObjectAction,
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn every_action_is_written_as_it_was_read() {
-        for system in [SystemKind::KUBERNETES, SystemKind::STANDALONE] {
+        for system in [SystemKind::Kubernetes, SystemKind::Standalone] {
             let inventory = Inventory {
                 system,
                 zones: Vec::new(),

@@ -10,8 +10,8 @@ use super::inventory::{Inventory, MEMBERS_MAX};
 use super::limits::SERVICES_MAX;
 use super::values::{Named, distinct, duration, label, time_text, within};
 use super::{action, rule};
+use crate::ActionKind;
 use crate::error::{Problem, not_among, problem};
-use crate::internal::ActionKind;
 use crate::settings::factor::{Factor, Kind};
 use crate::settings::step_time;
 use crate::{
@@ -106,7 +106,7 @@ fn members_min(file: &File, system: SystemKind) -> u32 {
         return 1;
     }
     let factor = file.factor.iter().find(|factor| factor.name.get_ref() == "members");
-    let factor = factor.filter(|_| system == SystemKind::STANDALONE);
+    let factor = factor.filter(|_| system == SystemKind::Standalone);
     let levels = factor.into_iter().flat_map(|factor| factor.levels.get_ref());
     // The level `drawn` can be one member.
     let sizes = levels.map(|level| level.get_ref().parse().unwrap_or(1));

@@ -7,8 +7,8 @@ use serde_json::json;
 use toml::{Spanned, Value};
 
 use super::file::Factor;
+use crate::NamedCause;
 use crate::error::{Problem, not_among, problem};
-use crate::internal::NamedCause;
 use crate::tables;
 
 tables! {

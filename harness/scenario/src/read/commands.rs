@@ -11,8 +11,8 @@ use toml::{Spanned, Table, Value};
 use super::file::File;
 use super::include::Sources;
 use super::values::{distinct, duration, label, unique, within};
+use crate::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::error::{Problem, not_among, problem};
-use crate::internal::commands::{self, CLIENTS, Check, Client, Command, Commands, Machine, Points};
 use crate::{SystemKind, known_names, tables};
 
 /// The most machines, and the most clients with a command. Each is a real process.
@@ -185,7 +185,7 @@ pub(super) fn read(file: &File, system: SystemKind) -> Result<Commands, Problem>
         .chain(journeys().filter_map(|it| Some(it.command.as_ref()?.span())))
         .next();
     match (first, &file.world) {
-        (Some(span), _) if system == SystemKind::KUBERNETES => {
+        (Some(span), _) if system == SystemKind::Kubernetes => {
             return Err(problem(span, "commands need world = \"machines\" or world = \"etcd\""));
         }
         (_, Some(world)) if is_of_machines(file) && file.machine.is_empty() => {

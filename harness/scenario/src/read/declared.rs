@@ -8,10 +8,10 @@ use super::file::File;
 use super::inventory::{Inventory, Reach};
 use super::target;
 use super::values::{Named, distinct};
+use crate::ActionKind;
+use crate::commands::{CLIENTS, Commands, DeclaredFault, Role};
 use crate::error::{Problem, not_among, problem};
-use crate::internal::ActionKind;
-use crate::internal::commands::{CLIENTS, Commands, DeclaredFault, Role};
-use crate::internal::reference::one_of;
+use crate::reference::one_of;
 use crate::{Factor, FaultAction, ResolvedTarget, Target, placeholder, tables};
 
 /// The actions that a `[[fault]]` can have.
@@ -77,8 +77,11 @@ pub(super) fn read(
     distinct("the role", file.role.iter().map(|it| &it.name))?;
     for WrittenRole { name, command, on, .. } in &file.role {
         let word = name.get_ref();
-        let is_free =
-            ResolvedTarget::parse_one(word, &[]) == Some(ResolvedTarget::Named(word.clone()));
+        // Only a cluster with Kubernetes has the users' load balancer.
+        let is_free = matches!(
+            ResolvedTarget::parse_one(word, &[]),
+            Some(ResolvedTarget::Named(_) | ResolvedTarget::UsersLoadBalancer)
+        );
         if !is_free || word == CLIENTS || inventory.named.contains(word) {
             return Err(problem(name.span(), format!("the name `{word}` is taken")));
         }

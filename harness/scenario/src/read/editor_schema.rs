@@ -7,9 +7,7 @@ use serde_json::{Value, json};
 
 use super::include::merge::{MATCH, REMOVE, identity_key};
 use super::schema;
-use crate::internal::reference::{
-    Described, REQUIRED, described, keys, publish, table, text_or_list,
-};
+use crate::reference::{Described, REQUIRED, described, keys, publish, table, text_or_list};
 
 /// Returns the schema that `anatomy schema` prints.
 pub fn for_editors() -> Value {

@@ -1,7 +1,7 @@
 //! The keys of a scenario file, with the positions of values that a later check can reject.
 //!
 //! Every table rejects unknown keys. An `alias` is the older name of a key, which stays valid.
-//! The doc comments of the keys are for users: [`reference`](crate::internal::reference) puts them into the manual.
+//! The doc comments of the keys are for users: [`reference`](crate::reference) puts them into the manual.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,8 +19,8 @@ use super::declared::{WrittenFault, WrittenRole};
 use super::resolve::{BANK_ENTRIES, ETCD_ENTRIES, PHASES, WORLDS};
 use super::schema::{self, implied, optional_keys};
 use super::texts::Text;
-use crate::internal::reference::{one_of, text_or_list};
 use crate::platform::{ControlPlane, Nodes, Profile, Schema, Users};
+use crate::reference::{one_of, text_or_list};
 use crate::settings::factor::Kind;
 use crate::tables;
 

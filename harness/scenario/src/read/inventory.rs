@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::file::File;
-use crate::internal::commands::Commands;
-use crate::internal::manifests::Manifests;
-use crate::internal::{ActionClass, ActionKind};
+use crate::commands::Commands;
+use crate::manifests::Manifests;
 use crate::platform::Platform;
+use crate::{ActionClass, ActionKind};
 use crate::{Number, SystemKind, known_names, placeholder};
 
 pub(super) const MEMBERS_MAX: u32 = 9;
@@ -64,10 +64,10 @@ impl Inventory {
         let journeys = file.workload.journey.iter().map(|it| it.name.get_ref().clone()).collect();
         let masters = cluster.apiservers.as_ref().map_or(0, |count| *count.get_ref());
         let machines = match system {
-            SystemKind::KUBERNETES => {
+            SystemKind::Kubernetes => {
                 vec![("etcd", MEMBERS_MAX), ("master", masters), ("node", workers)]
             }
-            SystemKind::STANDALONE => vec![("etcd", 2 * MEMBERS_MAX)],
+            SystemKind::Standalone => vec![("etcd", 2 * MEMBERS_MAX)],
         };
         Inventory {
             system,

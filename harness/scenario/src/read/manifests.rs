@@ -13,7 +13,7 @@ use super::file::{File, WrittenManifest};
 use super::texts::Text;
 use crate::action::object::describe_object;
 use crate::error::{Problem, not_among, problem};
-use crate::internal::manifests::{
+use crate::manifests::{
     ApiResource, ImageProgram, InstalledWorkload, Manifests, WebhookPort, has_foreign_address,
     is_made_by_cluster,
 };
@@ -51,7 +51,7 @@ pub(super) fn read(
     platform: &Platform,
 ) -> Result<Manifests, Problem> {
     let own = file.manifests.as_ref();
-    if let (SystemKind::STANDALONE, Some(written)) = (world, own) {
+    if let (SystemKind::Standalone, Some(written)) = (world, own) {
         return Err(problem(written.span(), "`manifests` is not allowed in this kind of scenario"));
     }
     let mut warnings = BTreeSet::from_iter(file.file_warnings.iter().cloned().map(Warning::Note));

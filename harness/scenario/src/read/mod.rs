@@ -42,4 +42,3 @@ mod warnings;
 mod yaml_comments;
 
 pub use document::read_toml;
-pub use parse::inline_include;

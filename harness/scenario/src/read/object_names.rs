@@ -6,7 +6,7 @@ use crate::{Scenario, SystemKind};
 
 /// Refuses the names that the apiservers of a run with the default settings would refuse.
 pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
-    if scenario.world != SystemKind::KUBERNETES {
+    if scenario.world != SystemKind::Kubernetes {
         return Ok(());
     }
     // The simulated older releases validate neither labels nor the first character of a Service.

@@ -8,8 +8,8 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::file::File;
-use crate::internal::describe_object;
-use crate::internal::manifests::{Services, port_warnings, text};
+use crate::describe_object;
+use crate::manifests::{Services, port_warnings, text};
 use crate::{Action, ObjectAction, Scenario, placeholder, suggest};
 
 /// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.

@@ -1,10 +1,5 @@
 //! Parses a scenario, with its defaults or with the settings of a run.
 
-use toml::Table;
-use toml::de::DeTable;
-
-use super::document::Document;
-use super::include::Sources;
 use super::resolve::resolve_with;
 use crate::{Error, Scenario, Settings};
 
@@ -62,32 +57,4 @@ impl Scenario {
             self.forbidden(&settings).is_none().then_some((given, settings))
         })
     }
-}
-
-/// Replaces the key `include` of a parsed file by the included tables, so that the file can be
-/// saved in another folder. `from` is its path.
-///
-/// # Errors
-/// An included file cannot be read or parsed. If the included files have more than services and a
-/// workload, the result must also be a valid scenario.
-pub fn inline_include(text: &mut Table, from: &str) -> Result<(), String> {
-    if !text.contains_key("include") {
-        return Ok(());
-    }
-    let written = toml::to_string(text).map_err(|error| error.to_string())?;
-    let root = DeTable::parse(&written).map_err(|error| error.to_string())?;
-    let document = Document { root, differs_from_text: false };
-    let mut sources = Sources::new(from, &written);
-    let loaded = sources.load(&document);
-    let located = |problem| sources.error(problem).to_string();
-    let included = loaded.and_then(|()| sources.included()).map_err(located)?;
-    *text = if included.keys().all(|key| matches!(&**key.get_ref(), "service" | "workload")) {
-        sources.merge(document).and_then(|merged| merged.read()).map_err(located)?
-    } else {
-        // Other tables can have paths to resolve and times to sort.
-        let scenario =
-            resolve_with(from, from, &written, None).map_err(|error| error.to_string())?;
-        scenario.source.parse::<Table>().map_err(|error| error.to_string())?
-    };
-    Ok(())
 }

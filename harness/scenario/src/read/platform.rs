@@ -24,7 +24,7 @@ pub(super) const CURRENT_KEYS: [&str; 9] = [
 
 /// Reads the keys of a file.
 pub(super) fn read(file: &File, world: SystemKind) -> Result<Platform, Problem> {
-    if let (SystemKind::STANDALONE, Some(table)) =
+    if let (SystemKind::Standalone, Some(table)) =
         (world, file.nodes.as_ref().or(file.control_plane.as_ref()).or(file.users.as_ref()))
     {
         return Err(problem(table.span(), "this table is not allowed in this kind of scenario"));

@@ -7,7 +7,7 @@ use toml::Spanned;
 
 use super::file::File;
 use crate::error::{Problem, not_among, problem};
-use crate::internal::manifests::{JourneyRequest, Url};
+use crate::manifests::{JourneyRequest, Url};
 
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 

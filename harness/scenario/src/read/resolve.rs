@@ -92,7 +92,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
     #[cfg(feature = "defects")]
     let factors = [
         factors,
-        (world == SystemKind::STANDALONE)
+        (world == SystemKind::Standalone)
             .then(crate::defect_factor::defect_factor)
             .into_iter()
             .collect(),
@@ -139,15 +139,15 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
 
 fn world(file: &File) -> Result<SystemKind, Problem> {
     let world = match file.world.as_ref().map(|world| (world.get_ref().as_str(), world.span())) {
-        None | Some(("bank" | "kubernetes", _)) => SystemKind::KUBERNETES,
-        Some(("etcd" | "machines", _)) => SystemKind::STANDALONE,
+        None | Some(("bank" | "kubernetes", _)) => SystemKind::Kubernetes,
+        Some(("etcd" | "machines", _)) => SystemKind::Standalone,
         Some((other, span)) => {
             return Err(not_among(span, "the world", other, WORLDS));
         }
     };
     let unexpected = match world {
-        SystemKind::KUBERNETES => file.client.first().map(|client| ("client", client.kind.span())),
-        SystemKind::STANDALONE => {
+        SystemKind::Kubernetes => file.client.first().map(|client| ("client", client.kind.span())),
+        SystemKind::Standalone => {
             let cluster = &file.cluster;
             let namespace = cluster.namespace.as_ref().map(|n| ("namespace", n.span()));
             let apiservers = cluster.apiservers.as_ref().map(|n| ("apiservers", n.span()));
@@ -184,13 +184,13 @@ fn cluster(
         (true, _) => 0,
     };
     let (namespace, apiservers) = match (world, &file.namespace, &file.apiservers) {
-        (SystemKind::STANDALONE, _, _) => (String::new(), 0),
-        (SystemKind::KUBERNETES, Some(namespace), Some(apiservers)) => {
+        (SystemKind::Standalone, _, _) => (String::new(), 0),
+        (SystemKind::Kubernetes, Some(namespace), Some(apiservers)) => {
             label(namespace)?;
             (namespace.get_ref().clone(), within(apiservers, "apiservers", 1..=9)?)
         }
-        (SystemKind::KUBERNETES, None, _) => return Err(missing("namespace")),
-        (SystemKind::KUBERNETES, _, None) => return Err(missing("apiservers")),
+        (SystemKind::Kubernetes, None, _) => return Err(missing("namespace")),
+        (SystemKind::Kubernetes, _, None) => return Err(missing("apiservers")),
     };
     Ok(Cluster { zones, namespace, etcd_members, apiservers })
 }
@@ -280,10 +280,10 @@ fn journey(
     world: SystemKind,
 ) -> Result<Journey, Problem> {
     let (entries, needs, other) = match world {
-        SystemKind::KUBERNETES => {
+        SystemKind::Kubernetes => {
             (&BANK_ENTRIES[..], &file.mesh, file.quorum.as_ref().map(|q| ("quorum", q)))
         }
-        SystemKind::STANDALONE => {
+        SystemKind::Standalone => {
             (&ETCD_ENTRIES[..], &file.quorum, file.mesh.as_ref().map(|m| ("mesh", m)))
         }
     };
@@ -297,7 +297,7 @@ fn journey(
         let names = entries.iter().map(|(name, _)| *name);
         return Err(not_among(file.entry.span(), "the entry", file.entry.get_ref(), names));
     };
-    if let (SystemKind::STANDALONE, Some(latency)) = (world, &file.latency) {
+    if let (SystemKind::Standalone, Some(latency)) = (world, &file.latency) {
         return Err(problem(latency.span(), "`latency` is not allowed in this kind of scenario"));
     }
     let rate_max = match entry {
@@ -310,16 +310,16 @@ fn journey(
         (_, Some(path)) if entry.is_api() => {
             return Err(problem(path.span(), "a journey to the apiservers takes no `path`"));
         }
-        (SystemKind::KUBERNETES, Some(path)) => path.get_ref().as_slice(),
-        (SystemKind::KUBERNETES, None) => {
+        (SystemKind::Kubernetes, Some(path)) => path.get_ref().as_slice(),
+        (SystemKind::Kubernetes, None) => {
             return Err(problem(file.name.span(), "missing field `path`"));
         }
-        (SystemKind::STANDALONE, None) => &[],
-        (SystemKind::STANDALONE, Some(path)) => {
+        (SystemKind::Standalone, None) => &[],
+        (SystemKind::Standalone, Some(path)) => {
             return Err(problem(path.span(), "`path` is not allowed in this kind of scenario"));
         }
     };
-    if let (SystemKind::KUBERNETES, [], Some(written)) = (world, path, &file.path) {
+    if let (SystemKind::Kubernetes, [], Some(written)) = (world, path, &file.path) {
         return Err(problem(written.span(), "`path` needs at least one service"));
     }
     for hop in path {
@@ -404,7 +404,7 @@ fn check_factors(file: &File, world: SystemKind, acts: &[Act]) -> Result<(), Pro
                 let message = format!("the factor `{name}` has no effect: no step uses it");
                 let names = known_names::COMPONENTS.iter().chain(known_names::switches(world));
                 let names: Vec<&str> = names.map(|(name, _)| *name).collect();
-                let variable = crate::internal::commands::variable(name);
+                let variable = crate::commands::variable(name);
                 let help = match file.machine.is_empty() {
                     true => format!("factors that need no step: {}", names.join(", ")),
                     false => format!(

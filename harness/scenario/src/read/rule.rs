@@ -94,7 +94,7 @@ pub(super) fn resolve(
         ));
     }
     let warm_up = step.warm_up.as_ref().filter(|it| *it.get_ref());
-    if let Some(key) = warm_up.filter(|_| inventory.system != SystemKind::KUBERNETES) {
+    if let Some(key) = warm_up.filter(|_| inventory.system != SystemKind::Kubernetes) {
         return Err(problem(key.span(), "`warm-up` needs a cluster with Kubernetes"));
     }
     let mut checker = Checker::new(inventory);
@@ -165,7 +165,7 @@ impl<'i> Checker<'i> {
             ("machines", json!([machine])),
             ("etcd", json!({ "leader": "etcd-1", "term": 1, "idle": 0.0 })),
         ]);
-        if inventory.system == SystemKind::KUBERNETES {
+        if inventory.system == SystemKind::Kubernetes {
             bound.insert("services", inventory.services.iter().map(service).collect());
             let mut container = traffic(&"pod".to_owned());
             ["node", "service"].iter().for_each(|it| container[it] = "name".into());

@@ -6,11 +6,11 @@ use super::document::{NUMERALS, UNQUOTED};
 use super::file::{File, Service, Step, WrittenManifest};
 use super::platform::CURRENT_KEYS;
 use super::rule::RULE_KEYS;
-use crate::internal::ActionKind;
-use crate::internal::reference::{
+use crate::ActionKind;
+use crate::platform::{ControlPlane, Profile, Schema, Webhook};
+use crate::reference::{
     CURRENT, Described, RANGE, REQUIRED, VALUES, described, keys, one_of, push, table, text_or_list,
 };
-use crate::platform::{ControlPlane, Profile, Schema, Webhook};
 use crate::{Kind, Symptom, SystemKind, known_names};
 
 /// Returns the schema of a scenario file.
@@ -71,7 +71,7 @@ pub(super) fn actions() -> Value {
 
 /// Returns the keywords of `symptom`.
 pub(super) fn symptoms() -> Value {
-    let all = [SystemKind::KUBERNETES, SystemKind::STANDALONE].into_iter().flat_map(Symptom::of);
+    let all = [SystemKind::Kubernetes, SystemKind::Standalone].into_iter().flat_map(Symptom::of);
     one_of(all.map(|symptom| symptom.name()))
 }
 
@@ -116,7 +116,7 @@ fn with_actions(mut step: Value) -> Value {
             let allowed = &mut step["dependencies"][key]["properties"]["action"];
             kind.names().for_each(|name| push(allowed, "enum", name.into()));
             // The key `action` can stand beside the older name of an argument.
-            let older = step["properties"][key][crate::internal::reference::ALIAS].as_str();
+            let older = step["properties"][key][crate::reference::ALIAS].as_str();
             if default.is_none() {
                 let names = [key].into_iter().chain(older).map(|it| json!({ "required": [it] }));
                 push(&mut then, "allOf", json!({ "anyOf": Vec::from_iter(names) }));

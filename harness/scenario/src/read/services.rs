@@ -8,7 +8,7 @@ use super::file::{self, File, WrittenKeys};
 use super::keys;
 use super::values::{label, unique, within};
 use crate::error::{Problem, not_among, problem};
-use crate::internal::manifests::Manifests;
+use crate::manifests::Manifests;
 use crate::platform::{Platform, Profile, Role, Schema};
 use crate::{Scenario, Service, suggest};
 

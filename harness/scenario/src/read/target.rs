@@ -6,8 +6,6 @@ use toml::Spanned;
 
 use super::inventory::{Inventory, Reach};
 use super::values::Named;
-use crate::action::placement::Placement;
-use crate::action::target::USERS_LOAD_BALANCER;
 use crate::action::target::with_level;
 use crate::error::{Problem, not_among, problem};
 use crate::{Factor, Programs, ResolvedTarget, SystemKind, Target, placeholder};
@@ -62,19 +60,17 @@ fn check(
     let has = |kind: &str, n: u32| {
         inventory.machines.iter().any(|(known, max)| *known == kind && n <= *max)
     };
-    if let Some(placement) = Placement::named(text).filter(|_| has("node", 1)) {
-        let pods = Programs::Service(placement.service().to_owned());
-        return check(&pods.to_string(), Reach::Program, span, inventory);
-    }
-    let target = match text {
-        // The same rules apply to both load balancers.
-        USERS_LOAD_BALANCER => Some(ResolvedTarget::LoadBalancer),
-        _ => ResolvedTarget::parse_one(text, &inventory.zones),
-    };
-    let exists = match target {
+    let exists = match ResolvedTarget::parse_one(text, &inventory.zones) {
         _ if inventory.named.iter().any(|name| name == text) => true,
         Some(ResolvedTarget::All | ResolvedTarget::Zone(_)) => true,
-        Some(ResolvedTarget::Named(_)) => false,
+        Some(ResolvedTarget::NodeOf(service) | ResolvedTarget::ZoneOf(service))
+            if has("node", 1) =>
+        {
+            return check(&Programs::Service(service).to_string(), Reach::Program, span, inventory);
+        }
+        Some(ResolvedTarget::Named(_) | ResolvedTarget::NodeOf(_) | ResolvedTarget::ZoneOf(_)) => {
+            false
+        }
         _ if !inventory.has_etcd => false,
         Some(ResolvedTarget::Machine(kind, n) | ResolvedTarget::Machines(kind, _, n)) => {
             has(kind, n)
@@ -100,14 +96,16 @@ fn check(
         }
         Some(ResolvedTarget::AllMasters | ResolvedTarget::Holder(_)) => has("master", 1),
         Some(ResolvedTarget::AllNodes) => has("node", 1),
-        Some(ResolvedTarget::LoadBalancer) if reach != Reach::Path && has("master", 1) => {
+        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer)
+            if reach != Reach::Path && has("master", 1) =>
+        {
             let message = format!(
                 "`{text}` is a cloud provider service, not a machine: only faults with `from` and \
                  `to` can affect it"
             );
             return Err(problem(span, message));
         }
-        Some(ResolvedTarget::LoadBalancer) => has("master", 1),
+        Some(ResolvedTarget::LoadBalancer | ResolvedTarget::UsersLoadBalancer) => has("master", 1),
         Some(ResolvedTarget::Member(n)) => n <= inventory.member_machines(),
         other => other.is_some(),
     };
@@ -120,15 +118,15 @@ fn unknown_target(text: &str, span: Range<usize>, inventory: &Inventory) -> Prob
     let machines = machines.filter(|_| inventory.has_etcd).chain(inventory.named.iter().cloned());
     let machines = machines.collect::<Vec<_>>().join(", ");
     let kinds = match inventory.system {
-        SystemKind::KUBERNETES => "\"all nodes\", \"all masters\", ",
-        SystemKind::STANDALONE => "",
+        SystemKind::Kubernetes => "\"all nodes\", \"all masters\", ",
+        SystemKind::Standalone => "",
     };
     let forms = match inventory.has_etcd {
         true => format!("a machine's name, {kinds}{FORMS}"),
         false => "a machine's name, \"all\", \"zone NAME\", or a comma-separated list".to_owned(),
     };
     let mut help = format!("machines: {machines}; {zones}");
-    if inventory.system == SystemKind::KUBERNETES {
+    if inventory.system == SystemKind::Kubernetes {
         help += "; programs, also with \"on MACHINES\": apiservers, controller-managers, schedulers, \
                  kubelets, proxies, pods, service NAME, pod NAME; the holder of NAMESPACE/LEASE; \
                  the node that runs SERVICE, the zone that runs SERVICE; \

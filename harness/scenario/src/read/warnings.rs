@@ -10,7 +10,7 @@ use super::file::{File, WrittenKeys};
 use super::include::Sources;
 use super::object_warnings;
 use super::services::CALLS;
-use crate::internal::manifests::PROBES;
+use crate::manifests::PROBES;
 use crate::platform::{Profile, Role, Schema};
 use crate::{Action, EntryPoint, Scenario, Source, escape, placeholder, text_file};
 

@@ -44,7 +44,6 @@ impl Scenario {
     }
 
     /// Whether its services call each other through the mesh. With manifests, they use kube-proxy.
-    #[doc(hidden)]
     pub fn has_mesh(&self) -> bool {
         !self.manifests.is_given
     }
@@ -55,14 +54,13 @@ impl Scenario {
     }
 
     /// Returns the folder with the programs of the masters, if they are real in a run with `settings`.
-    #[doc(hidden)]
     pub fn real_kubernetes<'a>(&self, settings: &'a Settings) -> Option<&'a Path> {
         settings.program(KUBERNETES).filter(|_| self.can_have_real_masters())
     }
 
     /// Whether `--program kubernetes` names the programs of its masters, and not that of a command.
     fn can_have_real_masters(&self) -> bool {
-        self.world == SystemKind::KUBERNETES && !self.commands.mentions(KUBERNETES)
+        self.world == SystemKind::Kubernetes && !self.commands.mentions(KUBERNETES)
     }
 
     /// Whether a run with `settings` has members, masters, commands or images that are real programs.

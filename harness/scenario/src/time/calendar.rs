@@ -64,7 +64,6 @@ impl Calendar {
     }
 
     /// Formats a clock time with milliseconds: `14:10:00.250`.
-    #[doc(hidden)]
     pub fn precise_time(&self, at: f64) -> String {
         self.civil((at * 1e3).round() / 1e3).strftime("%H:%M:%S%.3f").to_string()
     }

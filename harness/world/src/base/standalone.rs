@@ -3,8 +3,7 @@
 use harness_sim::MachineSpec;
 
 use super::topology::Host;
-use harness_scenario::internal::commands;
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Scenario, Settings, commands};
 
 /// Machines for nine members and their replacements.
 const MEMBERS_MAX: usize = 18;

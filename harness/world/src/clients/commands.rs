@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use harness_checkers::Violation;
 use harness_env::Env;
-use harness_scenario::Scenario;
-use harness_scenario::internal::ViolationDetail;
-use harness_scenario::internal::commands::{Check, Client};
+use harness_scenario::commands::{Check, Client};
 use harness_scenario::outcome::{self, FailureReason};
+use harness_scenario::{Scenario, ViolationDetail};
 use harness_sim::World;
 use harness_vtime::Exit;
 use tokio::time::{sleep, timeout};

@@ -29,18 +29,7 @@ const READ_KEY: &str = "lookup";
 ///
 /// # Errors
 /// Never.
-pub async fn run(
-    env: Env,
-    journey: Journey,
-    endpoints: Vec<SocketAddr>,
-    request_timeout: Duration,
-    history: ClientHistory,
-) -> Result<(), String> {
-    run_with(env, journey, endpoints, request_timeout, history, Policy::default()).await
-}
-
-/// As [`run`], with another policy of its session.
-pub(crate) async fn run_with(
+pub(crate) async fn run(
     env: Env,
     journey: Journey,
     endpoints: Vec<SocketAddr>,
@@ -104,7 +93,7 @@ where
         requests.spawn(async move {
             let (began, wall) = (Instant::now(), env.wall());
             let (failure, text) = request.await.unzip();
-            samples.record_result(&name, wall, env.wall(), failure);
+            samples.record(&name, wall, env.wall(), failure);
             let ((was_well, since), after) = (&mut *logged.lock(), began.elapsed().as_secs_f64());
             if text.is_none() == *was_well || began < *since {
                 return;

@@ -86,11 +86,6 @@ impl Backends {
 ///
 /// # Errors
 /// The port is in use.
-pub async fn run(env: Env, port: u16, backends: Vec<SocketAddr>) -> Result<(), String> {
-    serve(env, port, Backends::new(&backends)).await
-}
-
-/// As [`run`], with backends whose health the caller can read.
 pub(crate) async fn serve(env: Env, port: u16, Backends(balance): Backends) -> Result<(), String> {
     let tasks = env.tasks();
     let count = balance.lock().backends.len();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness_env::{Env, Task};
 use harness_scenario::describe_duration;
-use harness_scenario::internal::manifests::server_containers;
+use harness_scenario::manifests::server_containers;
 use harness_scenario::outcome::event_kind::{NODE_ADDED, NODE_RECREATED};
 use harness_scenario::platform::Nodes;
 use harness_sim::World;

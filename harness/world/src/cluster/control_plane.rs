@@ -75,11 +75,7 @@ async fn run_apiserver(
 
 impl ControlPlane {
     /// Starts all programs of the masters.
-    pub fn start(world: World, topology: &Topology, config: &Config) -> Self {
-        Self::start_with(world, topology, config, RateLimit::default(), Arc::default(), "")
-    }
-
-    pub(crate) fn start_with(
+    pub(crate) fn start(
         world: World,
         topology: &Topology,
         config: &Config,

@@ -71,19 +71,8 @@ struct State {
 }
 
 impl Etcd {
-    /// Starts a cluster of `members` on the first `hosts`.
-    pub fn start(
-        world: World,
-        hosts: &[Host],
-        members: usize,
-        profile: Profile,
-        config_override: ConfigOverride,
-    ) -> Self {
-        Etcd::start_with(world, hosts, members, profile, config_override, None)
-    }
-
-    /// As [`Etcd::start`]. With `programs`, the members are real.
-    pub(crate) fn start_with(
+    /// Starts a cluster of `members` on the first `hosts`. With `programs`, they are real.
+    pub(crate) fn start(
         world: World,
         hosts: &[Host],
         members: usize,

@@ -32,17 +32,6 @@ const CONTAINER_START: std::ops::Range<Duration> = Duration::from_secs(1)..Durat
 /// How long the pod of a Job without a program runs.
 const TASK_TIME: Duration = Duration::from_secs(1);
 
-/// Starts the kubelets. Pods are not units, so they survive the kill of a kubelet.
-pub fn start(
-    world: World,
-    topology: &Topology,
-    images: &Arc<Images>,
-    version: Version,
-) -> Vec<SupervisedMachine> {
-    Workers::start(world, topology, images, version, None, false, kubelet::RateLimit::default())
-        .machines
-}
-
 /// The workers, with the spare ones at the end.
 pub(crate) struct Workers {
     pub machines: Vec<SupervisedMachine>,

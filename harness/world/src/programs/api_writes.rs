@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use harness_env::Lock;
 use harness_scenario::Scenario;
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use harness_scenario::outcome::event_kind::PROGRAM_WROTE;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;

@@ -3,9 +3,8 @@
 use harness_checkers::Violation;
 use harness_containers::Assertions;
 use harness_env::WallTime;
-use harness_scenario::Calendar;
-use harness_scenario::internal::ViolationDetail;
 use harness_scenario::outcome::{Gap, GapKind, Goal};
+use harness_scenario::{Calendar, ViolationDetail};
 
 use super::Record;
 

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use harness_env::Env;
-use harness_scenario::internal::commands::Command;
+use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::COMMAND_UNDONE;
 use harness_vtime::{Child, Exit, Interior};
 use tokio::sync::{oneshot, watch};

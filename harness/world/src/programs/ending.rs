@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_checkers::Violation;
-use harness_scenario::internal::ViolationDetail;
+use harness_scenario::ViolationDetail;
 use harness_scenario::outcome::ProgramLog;
 use harness_scenario::outcome::event_kind::PROCESS_CRASHED;
 use harness_sim::{Fault, FaultReport};

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::internal::manifests::{Manifests, server_containers};
-use harness_scenario::internal::{Calls, describe_object};
-use harness_scenario::{Journey, Scenario};
+use harness_scenario::manifests::{Manifests, server_containers};
+use harness_scenario::{Calls, Journey, Scenario, describe_object};
 use mini_apiserver::rest_client::accessors::{items, text};
 use serde_json::Value;
 

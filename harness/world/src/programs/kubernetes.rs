@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use harness_containers::control_plane::{self, Binary, Plane};
-use harness_scenario::internal::commands::Command;
-use harness_scenario::internal::given_programs::KUBERNETES;
+use harness_scenario::commands::Command;
+use harness_scenario::given_programs::KUBERNETES;
 use harness_scenario::outcome::event_kind::LEADER_ACQUIRED;
 use harness_scenario::{Action, ChangeAction, Scenario, Settings};
 

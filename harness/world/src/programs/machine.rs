@@ -6,7 +6,7 @@
 use std::collections::btree_map::Entry;
 use std::io;
 
-use harness_scenario::internal::commands::Command;
+use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_sim::World;
 use harness_vtime::{Interface, Loss, Machine};

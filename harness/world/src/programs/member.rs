@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use harness_scenario::internal::commands::Points;
-use harness_scenario::internal::given_programs::{ETCD, NEXT};
+use harness_scenario::commands::Points;
+use harness_scenario::given_programs::{ETCD, NEXT};
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, ETCD_READY};
 use harness_scenario::{Scenario, Settings};
 use mini_etcd::server::config::url;

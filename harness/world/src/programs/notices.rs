@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_containers::{Notice, Runtime};
-use harness_scenario::internal::RunError;
+use harness_scenario::RunError;
 use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
 use harness_vtime::Exit;
 use mini_apiserver::rest_client::accessors;

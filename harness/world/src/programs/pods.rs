@@ -33,7 +33,7 @@ pub(crate) type ProgramImages = Vec<(Selector, Arc<Image>)>;
 /// A program does not exist, or its archive cannot be read.
 pub(crate) fn find(scenario: &Scenario) -> Result<ProgramImages, String> {
     crate::services::pods::real_pods::check_simulated_roles(scenario)?;
-    let find = |image: &harness_scenario::internal::manifests::ImageProgram| {
+    let find = |image: &harness_scenario::manifests::ImageProgram| {
         let command: Vec<OsString> = image.command.iter().map(OsString::from).collect();
         let found = Image::new(&command, &image.directory, &[]);
         let found = found.map_err(|why| format!("the image `{}`: {why}", image.name))?;

@@ -9,9 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
-use harness_scenario::Request;
-use harness_scenario::internal::commands;
 use harness_scenario::outcome::history::History;
+use harness_scenario::{Request, commands};
 use harness_sim::World;
 use harness_vtime::{
     ASSERTIONS, Base, Directory, Interior, Isolation, Launch, Machine, Network, Record, Root, Store,

@@ -4,11 +4,10 @@
 //! One run cannot show what was necessary. So no step is left out because it looks harmless: only
 //! those that changed nothing, and those that came too late.
 
-use harness_scenario::internal::causes::{Records, announcements, recorded};
-use harness_scenario::internal::{Calls, FaultEffect};
+use harness_scenario::causes::{Records, announcements, recorded};
 use harness_scenario::outcome::event_kind as kinds;
 use harness_scenario::outcome::{Outage, Severity, StepOutcome, TimelineEntry};
-use harness_scenario::{Action, FaultAction, Outcome, Scenario};
+use harness_scenario::{Action, Calls, FaultAction, FaultEffect, Outcome, Scenario};
 use harness_sim::{Event, FaultReport};
 
 use super::injected_faults::is_inert;
@@ -74,18 +73,9 @@ impl Failures {
 const BUCKET: f64 = harness_scenario::outcome::buckets::WIDTH as f64;
 
 /// Returns every step that may have mattered, the linked states and the first failures, in order of
-/// time. None of them is tested.
-pub fn causal_chain(
-    events: &[Event],
-    faults: &[FaultReport],
-    outcome: &Outcome,
-    scenario: &Scenario,
-) -> Vec<TimelineEntry> {
-    with_unreported(events, faults, outcome, scenario, Vec::new())
-}
-
-/// As [`causal_chain`], with the first of each kind among timeline entries that have no event.
-pub(crate) fn with_unreported(
+/// time. None of them is tested. `unreported` has timeline entries without an event, of which it
+/// includes the first of each kind.
+pub(crate) fn causal_chain(
     events: &[Event],
     faults: &[FaultReport],
     outcome: &Outcome,

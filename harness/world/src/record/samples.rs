@@ -29,14 +29,8 @@ impl Samples {
         Samples { state: Arc::new(Lock::new(state)), stop: Arc::default() }
     }
 
-    /// Records a request that began at `began` and ended at `now`.
-    pub fn record(&self, journey: &Arc<str>, began: WallTime, now: WallTime, ok: bool) {
-        telemetry::request_ended(journey, (began, now), ok, None);
-        self.count(journey, began, now, ok);
-    }
-
-    /// As [`Samples::record`], with the reason and the place if the request failed.
-    pub(crate) fn record_result(
+    /// Records a request that began at `began` and ended at `now`. A failed one has a reason and a place.
+    pub(crate) fn record(
         &self,
         journey: &Arc<str>,
         began: WallTime,

@@ -1,6 +1,6 @@
 //! The actors whose luck a recipe can change: kinds of draws, groups of machines, and single machines.
 
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::recipe::{Effect, RecipeError};
 use harness_scenario::{Request, suggest};
 use harness_sim::LuckScope;
@@ -13,7 +13,6 @@ const KINDS: [(&str, LuckScope); 3] = [
 ];
 
 /// Returns the names of all machines.
-#[doc(hidden)]
 pub fn machines(request: &Request) -> Vec<String> {
     super::machines(request).iter().map(|spec| spec.name().to_owned()).collect()
 }

@@ -11,9 +11,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use harness_env::WallTime;
-use harness_scenario::internal::RunError;
-use harness_scenario::internal::lists::group_by;
-use harness_scenario::{Course, Outcome, Request};
+use harness_scenario::lists::group_by;
+use harness_scenario::{Course, Outcome, Request, RunError};
 use harness_sim::fork::{self, Fork, Parent};
 
 /// Receives the index and the outcome of a run, in the process that executed it. Returns the indices of

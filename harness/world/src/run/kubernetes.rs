@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::internal::RunError;
 use harness_scenario::platform::{self, Schema};
-use harness_scenario::{Action, Request, Scenario};
+use harness_scenario::{Action, Request, RunError, Scenario};
 use harness_sim::{Event, World};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
@@ -94,8 +93,7 @@ async fn run_cluster(
             config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
         })
     };
-    let etcd =
-        Arc::new(Etcd::start_with(world, &topology.etcd, members, profile, configure, real_etcd));
+    let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, configure, real_etcd));
     let listed = (0..members).map(|n| topology.etcd_client(n)).collect();
     let address = topology.api_balancer.port(port::APISERVER);
     let mut cluster = Description::new(address).release(version).etcd_servers(listed);
@@ -133,7 +131,7 @@ async fn run_cluster(
     }
     let control_plane = match masters {
         Some(it) => real_masters::start(world, &topology, it, &config, limit, keys, root),
-        None => ControlPlane::start_with(world, &topology, &config, limit, keys, root),
+        None => ControlPlane::start(world, &topology, &config, limit, keys, root),
     };
     let applications = Arc::new(generated_objects::applications_with(scenario, settings));
     let backends = balance(world, &topology);

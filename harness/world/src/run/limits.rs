@@ -35,7 +35,7 @@ pub fn check_capacity(scenario: &Scenario, settings: &Settings) -> Result<(), St
     }
     let scenario = &scenario.with_settings(settings)?;
     crate::programs::member::check(scenario, settings)?;
-    if scenario.world == SystemKind::STANDALONE {
+    if scenario.world == SystemKind::Standalone {
         return Ok(());
     }
     crate::programs::kubernetes::check(scenario, settings)?;
@@ -86,6 +86,9 @@ mod tests {
         let mut settings = scenario.defaults();
         settings.set(&scenario, "workers=100000").expect("it is in the range");
         let error = crate::run::run(&Request::new(Arc::new(scenario), settings, 0)).err();
-        assert_eq!(error.as_deref(), Some("workers is 100000: the simulator supports 1 to 1000"));
+        assert_eq!(
+            error.expect("an error").to_string(),
+            "workers is 100000: the simulator supports 1 to 1000"
+        );
     }
 }

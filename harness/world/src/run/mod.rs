@@ -17,9 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::internal::RunError;
 use harness_scenario::outcome::StepOutcome;
-use harness_scenario::{Outcome, Progress, Request, SystemKind};
+use harness_scenario::{Outcome, Progress, Request, RunError, SystemKind};
 use harness_sim::{Config, Event, MachineSpec, World};
 
 use crate::base::standalone::Machines;
@@ -40,19 +39,12 @@ const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
 /// keys and dates per thread.
 ///
 /// # Errors
-/// The system cannot be built with these settings.
-pub fn run(request: &Request) -> Result<Outcome, String> {
-    try_run(request).map_err(|error| error.to_string())
-}
-
-/// As [`run`], with the kind of the error.
-#[doc(hidden)]
-pub fn try_run(request: &Request) -> Result<Outcome, RunError> {
+/// The system cannot be built with these settings, or a real program cannot run.
+pub fn run(request: &Request) -> Result<Outcome, RunError> {
     execute(&with_values(request)?, None, None)
 }
 
-/// As [`try_run`], and looks inside the run when it has stopped.
-#[doc(hidden)]
+/// As [`run`], and looks inside the run when it has stopped.
 pub fn inspect(request: &Request, inspection: Inspection) -> Result<Outcome, RunError> {
     execute(&with_values(request)?, None, Some(inspection))
 }
@@ -74,7 +66,7 @@ fn execute(
     check_capacity(scenario, settings)?;
     actors::check_recipe(request).map_err(|error| error.to_string())?;
     let stop = Arc::new(Stop::new(request, inspection));
-    if scenario.world == SystemKind::STANDALONE {
+    if scenario.world == SystemKind::Standalone {
         let machines = Machines::of(scenario);
         let director = async move |world, request: &Request, stop: &Stop, programs| {
             Ok(standalone::run(world, (request, stop), machines, programs).await?)
@@ -108,7 +100,7 @@ fn simulate<T>(
         family::adopt(family);
         telemetry::begin(world, own.scenario.calendar.zero());
         // Real members of a cluster with Kubernetes get addresses, and resolve no names.
-        let has_names = own.scenario.world == SystemKind::STANDALONE;
+        let has_names = own.scenario.world == SystemKind::Standalone;
         let names = if has_names { actors::machines(&own) } else { Vec::new() };
         stop.inspection.iter().for_each(|it| it.begin(world, own.scenario.calendar));
         let direct = async |programs| director(world, &own, &stop, programs).await;
@@ -134,8 +126,8 @@ fn release<T: std::str::FromStr>(request: &Request, component: &str) -> Result<T
 
 fn machines(request: &Request) -> Vec<MachineSpec> {
     match request.scenario.world {
-        SystemKind::KUBERNETES => Topology::of(&request.scenario, &request.settings).machines(),
-        SystemKind::STANDALONE => Machines::of(&request.scenario).specs().collect(),
+        SystemKind::Kubernetes => Topology::of(&request.scenario, &request.settings).machines(),
+        SystemKind::Standalone => Machines::of(&request.scenario).specs().collect(),
     }
 }
 
@@ -144,7 +136,7 @@ fn config(request: &Request) -> Config {
     let begins = scenario.acts.first().map_or(scenario.calendar.zero(), |act| act.starts);
     // Real programs notice a jump of the clock.
     let is_real =
-        scenario.world == SystemKind::STANDALONE && scenario.has_real_programs(&request.settings);
+        scenario.world == SystemKind::Standalone && scenario.has_real_programs(&request.settings);
     let lead = if is_real { standalone::SETTLE_TIME } else { BOOT_LEAD_TIME };
     let epoch = harness_env::WallTime(begins.0 - lead.as_nanos() as i64);
     let mut config = Config::new(request.seed)

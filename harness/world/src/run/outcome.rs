@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use harness_checkers::Violation;
-use harness_scenario::internal::RunError;
 use harness_scenario::outcome::{self, Machine, RunRecord, StepOutcome};
-use harness_scenario::{Calendar, Outcome, Request};
+use harness_scenario::{Calendar, Outcome, Request, RunError};
 use harness_sim::{ComponentState, FaultReport, Report, StateChange};
 
 use super::director;
@@ -97,7 +96,7 @@ pub(super) fn build_outcome<T>(
     outcome.judge_gaps(|_| request.scenario.commands.allows_inconclusive);
     outcome.reasons.extend(causal_chain::failure_before_the_acts(events, &request.scenario));
     outcome.causal_chain =
-        causal_chain::with_unreported(events, &faults, &outcome, &request.scenario, unreported);
+        causal_chain::causal_chain(events, &faults, &outcome, &request.scenario, unreported);
     Ok(outcome)
 }
 

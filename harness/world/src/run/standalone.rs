@@ -33,10 +33,9 @@ use crate::steps::MachineStaff;
 use crate::steps::etcd_staff::{EtcdStaff, StaffContext, final_checks};
 use crate::steps::faults::FaultInjector;
 use crate::steps::runner::StepRunner;
-use harness_scenario::internal::ViolationDetail;
 use harness_scenario::outcome::ActSpan;
 use harness_scenario::{
-    Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request, Scenario,
+    Action, ClientKind, EntryPoint, EtcdctlAction, FaultAction, Request, Scenario, ViolationDetail,
 };
 
 /// How long etcd runs before the first act. The strict reconfiguration check wants all members
@@ -205,7 +204,7 @@ fn start_etcd(
         #[cfg(feature = "defects")]
         config.defects.clone_from(&defects);
     });
-    Ok(Arc::new(Etcd::start_with(world, &machines.etcd, members, profile, configure, programs)))
+    Ok(Arc::new(Etcd::start(world, &machines.etcd, members, profile, configure, programs)))
 }
 
 impl StaffContext {
@@ -224,7 +223,7 @@ impl StaffContext {
             let (endpoints, history) = (endpoints.clone(), self.history.clone());
             let (name, policy) = (journey.name.clone(), session::Policy::of(request));
             self.start(&name, stop_signal, move |env| {
-                journeys::run_with(env, journey, endpoints, request_timeout, history, policy)
+                journeys::run(env, journey, endpoints, request_timeout, history, policy)
             });
         }
         for client in &scenario.clients {

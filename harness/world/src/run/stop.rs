@@ -6,8 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness_env::{Lock, WallTime};
-use harness_scenario::internal::ViolationDetail;
-use harness_scenario::{Outcome, Request};
+use harness_scenario::{Outcome, Request, ViolationDetail};
 use harness_sim::World;
 
 use super::inspection::Inspection;

@@ -96,7 +96,7 @@ impl Engineers {
         let failure = pending.or_else(|| failure(&journey, result.ok(), start.elapsed()));
         self.metrics.count(service, failure.is_none());
         let failure = failure.map(|failure| (failure, String::new()));
-        self.config.samples.record_result(&service.into(), began, self.env.wall(), failure);
+        self.config.samples.record(&service.into(), began, self.env.wall(), failure);
         let path = format!("{}/{name}", self.deployments);
         while journey.entry == EntryPoint::ApiDeploy
             && ignore_not_found(self.api.delete(&path).await).is_err()

@@ -39,16 +39,11 @@ pub struct CustomersConfig {
     pub history: ClientHistory,
 }
 
-/// Sends requests until dropped.
+/// Sends requests until dropped, or until those of a `duration` have ended.
 ///
 /// # Errors
 /// The first service of a journey has no address outside the cluster.
-pub async fn run(env: Env, config: CustomersConfig) -> Result<(), String> {
-    run_for(env, config, Users::default(), None).await
-}
-
-/// As [`run`], for users who can retry. With a `duration` it ends when the requests of that time have ended.
-pub(super) async fn run_for(
+pub(super) async fn run(
     env: Env,
     config: CustomersConfig,
     users: Users,
@@ -161,12 +156,7 @@ impl Customer {
         }
         let failure = trace.end(journey, start, ok);
         let is_ok = failure.is_none();
-        self.history.samples.record_result(
-            &journey.name.as_str().into(),
-            began,
-            self.env.wall(),
-            failure,
-        );
+        self.history.samples.record(&journey.name.as_str().into(), began, self.env.wall(), failure);
         is_ok
     }
 

@@ -111,7 +111,7 @@ impl ExternalSystems {
         let mut clients = vec![
             world.start(&topology.health_check.name, "check", |env| health_check::run(env, health)),
             world.start(&topology.customers.name, "customers", |env| {
-                customers::run_for(env, customers, users, None)
+                customers::run(env, customers, users, None)
             }),
         ];
         clients.extend(has_cards.then(|| {
@@ -150,7 +150,7 @@ impl ExternalSystems {
         };
         let users = self.users.clone();
         // The same name gives them the next range of request ids.
-        let program = move |env| customers::run_for(env, config, users, Some(duration));
+        let program = move |env| customers::run(env, config, users, Some(duration));
         self.clients.lock().push(world.start(&topology.customers.name, "customers", program));
     }
 

@@ -4,7 +4,7 @@ use mini_apiserver::Version;
 use serde_json::{Value, json};
 
 use crate::base::topology::port;
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::{Scenario, Service, Settings};
 
 /// The name of the mesh's DaemonSet and image.

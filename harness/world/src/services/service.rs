@@ -16,7 +16,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::Env;
 use http::{Method, StatusCode};
 
 use super::metrics::Metrics;
@@ -25,7 +24,7 @@ use super::payments::database;
 use super::payments::payment::{Booking, Reply, Request};
 use super::pods::breaker::{Breakers, Rejection};
 use super::pods::channels::{Channels, GOAWAY_PATH};
-use super::pods::container::{self, Container, Spec, WorkError};
+use super::pods::container::{Container, WorkError};
 use super::pods::real_call::Forwarded;
 use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
@@ -72,12 +71,7 @@ pub(crate) struct Pod {
 ///
 /// # Errors
 /// The port is in use.
-pub async fn run(env: Env, config: ServiceConfig) -> Result<(), String> {
-    let spec = Spec { service: config.name.clone(), ..Spec::default() };
-    container::run(env, spec, |container| run_in(container, config)).await
-}
-
-pub(crate) async fn run_in(container: Arc<Container>, config: ServiceConfig) -> Result<(), String> {
+pub(crate) async fn run(container: Arc<Container>, config: ServiceConfig) -> Result<(), String> {
     let env = container.env.clone();
     let tasks = env.tasks();
     let listener = listen(&env, config.port).await?;

@@ -185,7 +185,7 @@ impl Images {
                 match (container.profile.role, webhooks) {
                     (Role::Dns, _) => Box::pin(dns::run(container, api, port)),
                     (Role::Webhook, Some(webhooks)) => Box::pin(webhooks.run(container)),
-                    _ => Box::pin(service::run_in(container, config)),
+                    _ => Box::pin(service::run(container, config)),
                 };
             match streams {
                 Some(streams) => Box::pin(async { try_join(program, streams).await.map(drop) }),

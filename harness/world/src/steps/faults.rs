@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
-use harness_scenario::internal::commands::Role;
+use harness_scenario::commands::Role;
 use harness_scenario::{Action, FaultAction, FaultDuration, Settings, Target};
 use harness_sim::{Fault, Link, Process, Side, World};
 
@@ -36,7 +36,7 @@ use crate::programs::{Damage, Programs};
 use crate::record::leaders::Leaders;
 use crate::services::pods::StartedPods;
 use crate::services::pods::registry::Registry;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 use record::{Injection, Own, Record};
 use text::{are, describe_partition, describe_sides, format_duration, have};
 

@@ -25,11 +25,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::faults::FaultInjector;
 
 use crate::base::wording::info_with_detail;
-use harness_scenario::Request;
 use harness_scenario::outcome::{Evidence, StepOutcome, StepResult};
 use harness_scenario::{
-    Act, Action, Calendar, End, FaultAction, Repeat, RolloutMode, Scenario, Step, StepTrigger,
-    Symptom,
+    Act, Action, Calendar, End, FaultAction, Repeat, Request, RolloutMode, Scenario, Step,
+    StepTrigger, Symptom,
 };
 
 pub use log::StepLog;
@@ -56,7 +55,6 @@ pub trait Staff: Send + Sync {
     }
 
     /// Returns the client through which a rule reads objects.
-    #[doc(hidden)]
     fn api(&self) -> Option<&Client> {
         None
     }
@@ -299,8 +297,6 @@ pub struct ScheduledStep {
     pub decision: StepTrigger,
     /// Whether a rollout starts with a canary.
     pub rollout_mode: RolloutMode,
-    /// When it is due, from the start of the act.
-    pub at: Duration,
     /// How late the engineer starts.
     reaction: Duration,
     /// The pause before the next check for the symptom; zero for a single check.
@@ -344,7 +340,6 @@ impl ScheduledStep {
             step,
             decision,
             rollout_mode,
-            at,
             reaction,
             recheck_interval,
             left,
@@ -357,7 +352,6 @@ impl ScheduledStep {
         ScheduledStep {
             decision: StepTrigger::Always,
             rollout_mode: RolloutMode::AllAtOnce,
-            at,
             reaction: Duration::ZERO,
             recheck_interval: Duration::ZERO,
             left: act.lasts_at_most().saturating_sub(at),

@@ -18,9 +18,8 @@ use harness_explore::runs::{RunSummary, equivalence};
 use harness_explore::sweep::RunKey;
 use harness_explore::workers::family::{FamilyQuestion, write_row};
 use harness_explore::workers::{CANNOT_RUN_ROW, Question};
-use harness_scenario::internal::RunError;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{FindError, Format, Outcome, Request, Source};
+use harness_scenario::{FindError, Format, Outcome, Request, RunError, Source};
 
 /// Reads a question, executes its run and writes the outcome.
 pub fn answer(runner: Runner) -> Result<u8, CliError> {

@@ -1,6 +1,5 @@
 //! The subcommands. Each is one module, with its arguments in `args.rs` if it has any.
 //!
-//! Scripts rely on the arguments, so a renamed command or option keeps its old name as an alias.
 //! The doc comments of arguments become the help and the manual's option tables.
 
 pub mod answer;
@@ -84,16 +83,12 @@ pub enum Command {
     /// Find the single changes that would have prevented the outage of one run
     Explain(ExplainArgs),
     /// Find the minimal sets of conditions that cause the outage, and the fixes that prevent it
-    #[command(alias = "lattice", mut_arg("cache", |arg| arg.alias("out")))]
     Cutsets(CutsetsArgs),
     /// Compare incident response policies on the same seeds
-    #[command(alias = "league", mut_arg("cache", |arg| arg.alias("out")))]
     Compare(CompareArgs),
     /// Run a scenario with a small set of settings that contains every pair or triple of levels
-    #[command(mut_arg("cache", |arg| arg.alias("runs")))]
     Cover(CoverArgs),
     /// Inject random faults into a healthy scenario, and shrink each failure to the faults it needs
-    #[command(alias = "hunt", mut_arg("cache", |arg| arg.alias("out")))]
     Fuzz(FuzzArgs),
     /// Find the faults and routine operations that cause an outage, alone or in pairs, and test fixes
     Interactions(InteractionsArgs),

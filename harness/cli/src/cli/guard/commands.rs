@@ -11,7 +11,7 @@ use crate::cli::commands::export::args::ExportCommand::{Ctk, CtkExperiment, Trac
 use crate::cli::commands::test::args::TestArgs;
 use crate::cli::commands::test::settings::{Settings, Step};
 use crate::cli::inspection::ARTIFACT_ENTRIES;
-use harness_scenario::internal::given_programs::PREFIX;
+use harness_scenario::given_programs::PREFIX;
 
 impl<'a> Files<'a> {
     /// Returns the files of a command.

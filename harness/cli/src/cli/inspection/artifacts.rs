@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anstream::adapter::strip_str;
 use harness_env::Lock;
-use harness_scenario::internal::commands::CLIENTS;
+use harness_scenario::commands::CLIENTS;
 use harness_scenario::outcome::{Event, TimelineEntry};
 use harness_scenario::{Scenario, escape};
 

@@ -55,12 +55,10 @@ impl Options<'_> {
         !self.exec.is_empty() || !self.attach.is_empty()
     }
 
-    fn check(&self, request: &Request, runner: Runner) -> Result<(), CliError> {
-        let is_possible =
-            request::runs_real_programs(request) && matches!(runner, Runner::Simulator);
+    fn check(&self, request: &Request) -> Result<(), CliError> {
         for (option, commands) in [("--exec", self.exec), ("--attach", self.attach)] {
             for (name, _) in commands {
-                if !is_possible {
+                if !request::runs_real_programs(request) {
                     return Err(CliError::Usage(format!(
                         "{option}: this run has no real programs"
                     )));
@@ -80,7 +78,7 @@ impl Options<'_> {
 
     /// Executes a run and shows its progress.
     pub fn execute(&self, mut request: Request, runner: Runner) -> Result<Outcome, CliError> {
-        self.check(&request, runner)?;
+        self.check(&request)?;
         let artifacts = self.artifacts.map(|path| {
             Artifacts::create(path, &request.scenario)
                 .map_err(|error| request::unwritable("--artifacts", path, &error))

@@ -1,7 +1,7 @@
 //! The tables of commands and options.
 
 use clap::{Arg, Command};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 
 use super::table;
 use crate::cli::help;

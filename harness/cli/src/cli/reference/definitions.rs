@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use harness_scenario::internal::reference::{
-    self, CURRENT, Described, RANGE, REQUIRED, VALUES, Value,
-};
-use harness_scenario::internal::{ActionClass, ActionKind};
+use harness_scenario::reference::{self, CURRENT, Described, RANGE, REQUIRED, VALUES, Value};
+use harness_scenario::{ActionClass, ActionKind};
 
 use super::table;
 use crate::cli::commands::test::settings::Settings;

@@ -40,7 +40,7 @@ fn blocked_drain_is_one_finding_with_its_reason_until_it_is_fixed() {
     let shop = Application::new(&web, &["web"]);
     shop.folder.write("before.yaml", &shop.folder.read("shop.yaml"));
     shop.change(&[web.clone(), vec![budget("web", 2)]].concat(), &["web"]);
-    let options = "--only drain,node-upgrade --against before.yaml --fail-on new";
+    let options = "--only drain,node-upgrade --against before.yaml --fail-on any";
     let (page, found) = search(&shop, options, "blocked", 1);
     assert!(page.contains("1  [new] drain of the node that runs web\n"), "{page}");
     assert!(found["weaknesses"][0]["blocked"].to_string().contains("disruption budget"), "{page}");

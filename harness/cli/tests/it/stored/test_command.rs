@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{RELEASES, assert_same_keys, read, stored};
+use super::{RELEASES, assert_keys, read, stored};
 use crate::real_programs::{can_run, can_run_python};
 use crate::small::parse;
 
@@ -28,31 +28,41 @@ fn prepare(release: &str, files: &[&str]) -> TempDir {
     folder
 }
 
-fn repeat(release: &str, verdict: &str, options: &[&str]) -> Value {
-    repeat_in(&prepare(release, &[]), &result(release, verdict), options)
+fn repeat(release: &str, options: &[&str]) -> Value {
+    repeat_in(&prepare(release, &[]), options)
 }
 
-/// Runs `anatomy test` with the stored settings. Returns what it writes over the stored result.
-fn repeat_in(folder: &TempDir, result: &str, options: &[&str]) -> Value {
-    let path = |name: &str| folder.path().join(name);
-    std::fs::write(path("result.json"), result).expect("a file");
+/// Runs `anatomy test` with the stored settings, and returns its result.
+fn repeat_in(folder: &TempDir, options: &[&str]) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_anatomy"));
     command.args(["test", "--json", "result.json"]).args(options).current_dir(folder);
     for name in ["ANATOMY_SEED", "ANATOMY_JOBS", "ANATOMY_SCHEDULES"] {
         command.env_remove(name);
     }
-    // A result that is not replaced must not pass for a new one.
-    let modified = || path("result.json").metadata().and_then(|it| it.modified()).expect("a time");
-    let file = std::fs::File::options().write(true).open(path("result.json"));
-    file.and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("a time");
     let output = command.output().expect("the program starts");
-    assert_ne!(modified(), std::time::UNIX_EPOCH, "{output:?}");
-    parse(&read(path("result.json")))
+    let path = folder.path().join("result.json");
+    assert!(path.exists(), "{output:?}");
+    let result = parse(&read(path));
+    assert_documented_keys(&result);
+    result
+}
+
+fn assert_documented_keys(result: &Value) {
+    assert_keys(result, "format verdict findings accepted gone warnings notes");
+    match result["verdict"].as_str().expect("a verdict") {
+        "passed" => assert_keys(result, "coverage"),
+        "replayed" => assert_keys(result, "timeline"),
+        _ => assert_keys(
+            &result["failure"],
+            "check title basis details differences schedule other_schedules other_differences faults \
+             runs repeatable command remedies report",
+        ),
+    }
 }
 
 #[test]
 #[ignore = "slow"]
-fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
+fn stored_settings_give_the_stored_verdicts() {
     if !can_run_python() {
         return;
     }
@@ -74,13 +84,12 @@ fn stored_settings_give_the_stored_verdicts_with_all_their_keys() {
             ),
             ("replayed", &["--replay", "server-error@POST cloud/buckets/sky"]),
         ] {
-            let (old, new) = (parse(&result(release, verdict)), repeat(release, verdict, options));
+            let (old, new) = (parse(&result(release, verdict)), repeat(release, options));
             assert_eq!(
                 (&old["verdict"], &new["verdict"]),
                 (&verdict.into(), &verdict.into()),
                 "{new}"
             );
-            assert_same_keys(&old, &new, verdict);
         }
     }
 }
@@ -94,7 +103,7 @@ fn stored_schedule_replays_its_failure() {
     for release in &RELEASES[2..] {
         let old = &parse(&result(release, "failed"))["failure"];
         let schedule = old["schedule"].as_str().expect("a schedule");
-        let new = &repeat(release, "failed", &["--replay", schedule])["failure"];
+        let new = &repeat(release, &["--replay", schedule])["failure"];
         for key in ["check", "schedule", "faults"] {
             assert_eq!(old[key], new[key], "{new}");
         }
@@ -110,7 +119,7 @@ fn every_stored_schedule_is_accepted() {
         let schedules = read(stored(&format!("{release}/schedules.txt")));
         let all = schedules.lines().collect::<Vec<_>>().join(", ");
         // An invalid schedule gives no result. A program that ends at once saves the run.
-        let new = repeat(release, "failed", &["--replay", &all, "--", "false"]);
+        let new = repeat(release, &["--replay", &all, "--", "false"]);
         assert_eq!(new["failure"]["check"], "exits", "{new}");
     }
 }
@@ -126,7 +135,6 @@ fn stored_accepted_finding_is_still_accepted() {
             (prepare(release, &["anatomy.accepted.toml"]), result(release, "accepted"));
         let new = repeat_in(
             &folder,
-            &old,
             &["--faults", "lost-answer", "--without-faults", "server-error", "--schedules", "5"],
         );
         assert_eq!(new["verdict"], "passed", "{new}");
@@ -136,24 +144,14 @@ fn stored_accepted_finding_is_still_accepted() {
 
 #[test]
 #[ignore = "slow"]
-fn stored_settings_of_an_image_pass_and_leave_the_stored_cache_unchanged() {
+fn stored_settings_of_an_image_pass() {
     if !can_run() || !test_support::requires("curl") {
         return;
     }
     for release in &RELEASES[3..] {
-        let (folder, old) =
-            (prepare(release, &["image.toml", "image.yaml"]), result(release, "image"));
-        // The name of a test's folder is a hash that covers the build.
-        let cache = folder.path().join("cache/0123456789abcdef");
-        std::fs::create_dir_all(&cache).expect("a folder");
-        let files =
-            [("without-faults.json", "without-faults.json"), ("passed.rows", "passed.jsonl")]
-                .map(|(from, to)| (read(stored(release).join("cache").join(from)), cache.join(to)));
-        files.iter().for_each(|(text, path)| std::fs::write(path, text).expect("a file"));
-        let new = repeat_in(&folder, &old, &["--config", "image.toml"]);
+        let folder = prepare(release, &["image.toml", "image.yaml"]);
+        let new = repeat_in(&folder, &["--config", "image.toml"]);
         assert_eq!(new["verdict"], "passed", "{new}");
-        assert_same_keys(&parse(&old), &new, "image");
-        files.iter().for_each(|(text, path)| assert_eq!(&read(path), text));
     }
 }
 
@@ -168,24 +166,21 @@ fn stored_findings_in_format_2_are_still_accepted() {
         let accepted = read(stored(release).join("changes.accepted.toml"));
         assert!(accepted.contains("format = 2") && accepted.contains("[[finding.variant]]"));
         let old = result(release, "changes");
-        let new = repeat_in(&folder, &old, &["--config", "changes.toml"]);
+        let new = repeat_in(&folder, &["--config", "changes.toml"]);
         assert_eq!(new["verdict"], "passed", "{new}");
         assert_eq!(new["accepted"][0]["differences"], parse(&old)["accepted"][0]["differences"]);
-        assert_same_keys(&parse(&old), &new, "changes");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn stored_upgrade_settings_pass_with_all_their_keys() {
+fn stored_upgrade_settings_pass() {
     if !can_run_python() {
         return;
     }
     for release in &RELEASES[5..] {
         let folder = prepare(release, &["upgrade.toml", "colors.py"]);
-        let old = result(release, "upgrade");
-        let new = repeat_in(&folder, &old, &["--config", "upgrade.toml"]);
+        let new = repeat_in(&folder, &["--config", "upgrade.toml"]);
         assert_eq!(new["verdict"], "passed", "{new}");
-        assert_same_keys(&parse(&old), &new, "upgrade");
     }
 }

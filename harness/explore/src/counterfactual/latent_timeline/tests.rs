@@ -1,7 +1,7 @@
 //! Tests of latent conditions on timelines without texts.
 
 use super::*;
-use harness_scenario::internal::causes::NodeKind;
+use harness_scenario::causes::NodeKind;
 use harness_scenario::outcome::Link;
 use harness_scenario::{End, find};
 

@@ -38,7 +38,7 @@ fn only_failures_that_outlast_their_triggers_are_found_and_shrunk() {
     for seed in 0..30 {
         let has = |kind| search.draw(seed).injections.iter().any(|one| one.kind == kind);
         let case = (has("slow link"), has("mesh restart"));
-        let found = search.fuzz_seed(seed, &open).expect("a result").found;
+        let found = search.fuzz_seed(seed, &open, &|| false).expect("a result").found;
         assert_eq!(found.is_some(), case == (true, false), "seed {seed}");
         cases.insert(case);
         let Some(found) = found else { continue };

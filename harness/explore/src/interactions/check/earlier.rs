@@ -1,7 +1,7 @@
 //! Reads what `--against` names: a stored result, the earlier scenario, or only its manifests.
 
 use harness_scenario::Source;
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use serde::{Deserialize, Serialize};
 
 use super::{Recheck, Status};

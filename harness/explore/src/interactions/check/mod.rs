@@ -10,7 +10,7 @@ mod base;
 mod earlier;
 mod rerun;
 
-use harness_scenario::internal::Placement;
+use harness_scenario::ResolvedTarget;
 use serde::{Deserialize, Serialize};
 
 use super::candidates::{self, Candidate};
@@ -52,7 +52,8 @@ fn resolve(stage: &Stage, all: &[Candidate], fault: &Fault) -> Result<Candidate,
     let found = all.iter().find(|it| it.name() == fault.candidate);
     let found = found.ok_or_else(|| format!("there is no candidate {}", fault.candidate))?;
     let Some(role) = &fault.role else { return Ok(found.clone()) };
-    let service = Placement::named(role).ok_or_else(|| format!("unknown role `{role}`"))?.service();
+    let service =
+        ResolvedTarget::followed_service(role).ok_or_else(|| format!("unknown role `{role}`"))?;
     match stage.scenario.manifests.has_service(service) {
         true => Ok(roles::aim(stage, found, service)),
         false => Err(format!("there is no service {service}")),

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use apimachinery::items;
 use apimachinery::manifest::{self, Listing};
 use apimachinery::selector::Selector;
-use harness_scenario::internal::describe_object;
-use harness_scenario::internal::manifests::Manifests;
-use harness_scenario::{Source, read_text};
+use harness_scenario::manifests::Manifests;
+use harness_scenario::{Source, describe_object, read_text};
 use serde::Serialize;
 use serde_json::{Value, json};
 

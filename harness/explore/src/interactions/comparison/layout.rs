@@ -6,8 +6,7 @@
 use apimachinery::items;
 use apimachinery::selector::Selector;
 use harness_scenario::ResolvedTarget;
-use harness_scenario::internal::Placement;
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use serde_json::{Value, json};
 use toml::Table;
 
@@ -35,7 +34,7 @@ impl Layout {
     pub fn node(self, version: &Stage, service: &str) -> ResolvedTarget {
         match self {
             Layout::Alone => ResolvedTarget::Machine("node", extra_worker(version)),
-            Layout::Usual | Layout::Apart => Placement::Node(service).target(),
+            Layout::Usual | Layout::Apart => ResolvedTarget::NodeOf(service.to_owned()),
         }
     }
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests, repository};
+use harness_scenario::Calls;
+use harness_scenario::manifests::{InstalledWorkload, Manifests, repository};
 use serde_json::Value;
 
 use crate::interactions::call_graph::is_reached;

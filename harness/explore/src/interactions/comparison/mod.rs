@@ -17,9 +17,8 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-use harness_scenario::Source;
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::{Calls, Source};
 use serde::Serialize;
 
 use super::call_graph::is_reached;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use harness_scenario::internal::Calls;
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::Calls;
+use harness_scenario::manifests::{InstalledWorkload, Manifests};
 use serde_json::Value;
 use toml::Table;
 

@@ -1,6 +1,6 @@
 //! Tests the fixes of all findings together. Edits move pods, so fixes that work alone can fail as a whole.
 
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use serde::Serialize;
 
 use super::FixVerdict;

@@ -1,7 +1,7 @@
 //! The standard manifest edits, and when each applies.
 
 use apimachinery::items;
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 

@@ -3,7 +3,7 @@
 //! It tries each remedy alone, then all, and then all with one after another removed. Every set runs with all
 //! the seeds of the finding, and as `--against` would run it, so a later check measures the same loss.
 
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::{Action, ChangeAction};
 
 use super::edit::{self, Edit};

@@ -2,7 +2,7 @@
 
 use apimachinery::items;
 use apimachinery::selector::Selector;
-use harness_scenario::internal::manifests::{
+use harness_scenario::manifests::{
     InstalledWorkload, Manifests, is_data_path, is_data_store, main_container, server_containers,
 };
 use serde_json::Value;

@@ -9,7 +9,7 @@ use super::super::cause_graph::when;
 use super::Report;
 use super::clock::ReplayClock;
 use harness_explore::counterfactual::latent_timeline::{LatentCondition, lasting_entries};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::buckets::Bucket;
 use harness_scenario::outcome::{FaultRecord, JourneyOutcome, StepOutcome, TimelineEntry};
 use harness_scenario::{EntryPoint, Symptom};

@@ -11,11 +11,10 @@ use super::service_state;
 use super::track::{Health, Track};
 use super::{Area, BOX_HEIGHT, Part, Report};
 use crate::stand_in;
-use harness_scenario::internal::Calls;
 use harness_scenario::outcome::ComponentState;
 use harness_scenario::outcome::buckets::{Bucket, WIDTH};
 use harness_scenario::platform::Role;
-use harness_scenario::{Action, EntryPoint, Journey};
+use harness_scenario::{Action, Calls, EntryPoint, Journey};
 
 const TOP: f64 = 34.0;
 const ROW: f64 = 48.0;

@@ -169,7 +169,7 @@ fn timeline_has_long_activities_and_causes_of_entries() {
         let mark = &timeline.marks[7];
         assert!(mark.link && mark.causes.len() == 2, "{:?}", mark.causes);
         assert!(mark.causes.iter().any(|line| line.ends_with("deploys ledger v2")));
-        let page = report.html();
+        let page = report.html(None, &[]);
         assert_eq!(page.matches("class=\"arrow cause\"").count(), 7);
         assert_eq!(page.matches("class=\"arrow evidence\"").count(), 4);
     });

@@ -145,7 +145,7 @@ fn graph_draws_a_feedback_loop_and_omits_shortcuts() {
         let report = Report { analyses, ..*report };
         let graph = cause_graph::causes(&report).expect("a graph");
         assert_eq!(Vec::from_iter(graph.edges.iter().map(|it| it.0)), ["link", "loop", "loop"]);
-        let html = report.html();
+        let html = report.html(None, &[]);
         assert_eq!(
             ["url(#feedback)", "↻ loop", "red outline"].map(|it| html.matches(it).count()),
             [2, 2, 1]

@@ -98,7 +98,7 @@ fn maps(report: &Report) -> Vec<RecoveryMap> {
 
 /// Returns the markup of a post-mortem and its first text, which is the title.
 fn markdown(report: &Report) -> (Vec<String>, String) {
-    let page = report.markdown_with_maps(&maps(report));
+    let page = report.markdown(&maps(report));
     let of_github = Options::ENABLE_TABLES
         | Options::ENABLE_STRIKETHROUGH
         | Options::ENABLE_FOOTNOTES
@@ -117,7 +117,7 @@ fn markdown(report: &Report) -> (Vec<String>, String) {
 
 /// Returns the tags of a report with the names of their attributes, and the text of `h1`.
 fn html(report: &Report) -> (Vec<String>, String) {
-    let page = report.html_with_maps(None, &maps(report));
+    let page = report.html(None, &maps(report));
     let mut emitter = html5gum::DefaultEmitter::default();
     emitter.naively_switch_states(true);
     let (mut markup, mut title) = (Vec::<String>::new(), String::new());

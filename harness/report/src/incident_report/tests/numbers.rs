@@ -46,7 +46,7 @@ fn payments_replayed_by_stand_in_are_counted_as_late() {
 fn scenario_without_monitoring_has_no_undetected_time() {
     let request = fixtures::request();
     let mut scenario = (*request.scenario).clone();
-    scenario.world = SystemKind::STANDALONE;
+    scenario.world = SystemKind::Standalone;
     let outcome = fixtures::outcome(&request);
     let analyses = Analyses::default();
     let report = Report {

@@ -18,8 +18,8 @@ pub(super) fn add_machine(outcome: &mut Outcome) {
 /// Returns the text of the HTML without its data, and the Markdown.
 fn pages(scenario: &Scenario, outcome: &Outcome, events: &[Event]) -> [String; 2] {
     let report = Report { scenario, outcome, events, analyses: &Analyses::default(), build: "" };
-    let html = report.html();
-    [html.split("<script").next().expect("the page").to_owned(), report.markdown()]
+    let html = report.html(None, &[]);
+    [html.split("<script").next().expect("the page").to_owned(), report.markdown(&[])]
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn two_searches_for_one_severity_have_their_own_names_and_the_wider_one_is_summa
     analyses.cut_sets[1] = analyses.cut_sets[0].clone();
     analyses.cut_sets[1].searches[0].factors[0].name = "another".to_owned();
     let report = Report { scenario, outcome, events: &[], analyses: &analyses, build: "" };
-    let page = report.markdown();
+    let page = report.markdown(&[]);
     assert_eq!(page.matches(", varying another, ").count(), 2, "as cut sets and as fixes: {page}");
     assert!(page.contains("P(total \\| A1)") && page.contains("P(total \\| B1)"), "{page}");
 }

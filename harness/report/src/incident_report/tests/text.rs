@@ -52,7 +52,7 @@ fn summary_card_has_probabilities_and_the_impact_of_the_response() {
 #[test]
 fn post_mortem_has_all_analyses_with_their_replay_commands() {
     let analyses = found();
-    let page = with_analyses(&analyses, |report| report.markdown());
+    let page = with_analyses(&analyses, |report| report.markdown(&[]));
     let headings: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("## ")).collect();
     for (one, other) in [
         ("Impact", "Untested candidates"),
@@ -83,7 +83,7 @@ fn post_mortem_has_all_analyses_with_their_replay_commands() {
 
 #[test]
 fn tables_of_the_post_mortem_have_rows_of_equal_length() {
-    let page = with_analyses(&found(), |report| report.markdown());
+    let page = with_analyses(&found(), |report| report.markdown(&[]));
     let columns = |line: &str| line.replace("\\|", "").matches('|').count();
     let lines: Vec<&str> = page.lines().collect();
     let rows = lines.windows(2).filter(|two| two.iter().all(|line| line.starts_with('|')));
@@ -97,7 +97,7 @@ fn tables_of_the_post_mortem_have_rows_of_equal_length() {
 
 #[test]
 fn report_has_the_program_hash_and_no_missing_numbers() {
-    let page = with_analyses(&found(), |report| report.html());
+    let page = with_analyses(&found(), |report| report.html(None, &[]));
     assert!(page.contains("<code>0123</code>"));
     let start =
         page.find("id=\"impact-data\">").expect("the JSON is there") + "id=\"impact-data\">".len();
@@ -117,7 +117,7 @@ fn fault_without_effects_is_marked() {
     let scenario = &request.scenario;
     let report =
         Report { scenario, outcome: &outcome, events: &[], analyses: &analyses, build: "" };
-    assert!(report.html().contains("<strong class=\"inert\">none</strong>"));
+    assert!(report.html(None, &[]).contains("<strong class=\"inert\">none</strong>"));
 }
 
 #[test]
@@ -125,8 +125,12 @@ fn runs_excluded_by_constraints_are_listed() {
     let mut analyses = found();
     let excluded = "mesh-restart at another time: kubernetes=1.7 and mesh-restart=forced together";
     analyses.cut_sets[0].skipped.push(excluded.to_owned());
-    let (page, text) = with_analyses(&analyses, |report| (report.html(), report.markdown()));
+    let (page, text) =
+        with_analyses(&analyses, |report| (report.html(None, &[]), report.markdown(&[])));
     assert!(page.contains(&format!("<li>{excluded}</li>")));
     assert!(text.contains(&format!("- {excluded}\n")));
-    assert!(!with_analyses(&found(), |report| report.html()).contains("Excluded by constraints"));
+    assert!(
+        !with_analyses(&found(), |report| report.html(None, &[]))
+            .contains("Excluded by constraints")
+    );
 }

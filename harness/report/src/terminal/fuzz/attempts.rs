@@ -1,7 +1,7 @@
 //! Renders the table of the faults that a search tried.
 
 use harness_explore::fuzz::SavedFinding;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 
 use crate::terminal::table::Table;
 use crate::terminal::text::{heading, paragraph};

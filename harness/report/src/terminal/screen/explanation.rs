@@ -12,7 +12,7 @@ use harness_explore::counterfactual::but_for::ButFor;
 use harness_explore::counterfactual::{Explanation, Role};
 use harness_explore::runs::RunSummary;
 use harness_explore::story::describe_change;
-use harness_scenario::internal::lists::{distinct, group_by, shorten};
+use harness_scenario::lists::{distinct, group_by, shorten};
 use harness_scenario::outcome::{Severity, StepResult, Violation, command};
 use harness_scenario::{Scenario, escape, known_names};
 

@@ -23,7 +23,7 @@ use crate::{figures, storyline};
 use curve::Curve;
 use harness_explore::runs::{RunSummary, conditioned_seeds};
 use harness_explore::story::{Line, LineKind, summarize};
-use harness_scenario::internal::lists::distinct;
+use harness_scenario::lists::distinct;
 use harness_scenario::outcome::{Period, Severity, command};
 use harness_scenario::{BUILT_IN, Outcome, Scenario, escape};
 

@@ -133,7 +133,7 @@ impl Sources {
     }
 
     /// Returns the merged content of the included files.
-    pub fn included(&self) -> Result<DeTable<'_>, Problem> {
+    fn included(&self) -> Result<DeTable<'_>, Problem> {
         let mut merged = DeTable::new();
         for index in &self.order {
             let mut table = self.files[*index].parse()?.root.into_inner();

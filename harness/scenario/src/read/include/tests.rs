@@ -1,11 +1,9 @@
 use std::collections::BTreeSet;
 
-use toml::Table;
-
 use super::merge::{ALIASES, identity_key};
 use crate::built_in::FRAGMENTS;
-use crate::internal::reference::{self, ALIAS};
-use crate::{BUILT_IN, End, Error, Scenario, find, inline_include, source};
+use crate::reference::{self, ALIAS};
+use crate::{BUILT_IN, End, Error, Scenario, find, source};
 
 /// Parses `text` as `mine.toml` in a directory that also contains `files`.
 fn parse(text: &str, files: &[(&str, &str)]) -> Result<Scenario, Box<Error>> {
@@ -218,21 +216,6 @@ fn invalid_include_is_an_error_at_the_key() {
         let message = parse(&format!("\ninclude = {value}"), &files).expect_err(value).to_string();
         assert!(message.contains("mine.toml, line 2:") && message.contains(expected), "{message}");
     }
-}
-
-#[test]
-fn inlined_file_is_the_same_scenario() {
-    let inline = |text: &str| {
-        let mut table: Table = text.parse().expect("valid TOML");
-        inline_include(&mut table, "mine.toml").expect("a built-in file");
-        table
-    };
-    let moved = "include = 'monzo-2017'\nstep = [{ match = { at = '14:10:00' }, at = '14:13' }]";
-    for text in [&*including("bank", LOANS), moved] {
-        assert_eq!(inline(text), valid(text, &[]).source.parse::<Table>().expect("valid TOML"));
-    }
-    let incomplete = inline("include = 'bank'\nOwn = 'Key'");
-    assert!(incomplete.contains_key("Own") && incomplete.contains_key("service"));
 }
 
 #[test]

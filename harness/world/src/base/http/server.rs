@@ -16,7 +16,8 @@ pub struct IncomingRequest {
     pub method: Method,
     /// The path, without a query.
     pub path: String,
-    /// The `Host` header; empty if it is missing.
+    /// The `Host` header, by which the fake proxy of the tests routes; empty if it is missing.
+    #[cfg(test)]
     pub host: String,
     /// The body.
     pub body: Bytes,
@@ -88,10 +89,20 @@ where
     let (head, body) = request.into_parts();
     let answer = match Limited::new(body, BODY_BYTES_MAX).collect().await {
         Ok(body) => {
-            let host = head.headers.get(http::header::HOST);
-            let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default().to_owned();
             let path = head.uri.path().to_owned();
-            answer(IncomingRequest { method: head.method, path, host, body: body.to_bytes() }).await
+            answer(IncomingRequest {
+                method: head.method,
+                path,
+                #[cfg(test)]
+                host: head
+                    .headers
+                    .get(http::header::HOST)
+                    .and_then(|host| host.to_str().ok())
+                    .unwrap_or_default()
+                    .to_owned(),
+                body: body.to_bytes(),
+            })
+            .await
         }
         Err(why) => Answer::text(StatusCode::BAD_REQUEST, format!("the body: {why}")),
     };

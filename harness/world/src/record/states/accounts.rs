@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_scenario::internal::lists::{distinct, group_by};
+use harness_scenario::lists::{distinct, group_by};
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, Chain, Link, OutagePeriod, State, StateClass, StateKind as Kind,

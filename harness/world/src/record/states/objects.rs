@@ -229,7 +229,7 @@ impl Objects {
                     _ => continue,
                 };
                 let Some((resource, key)) =
-                    locate(key).filter(|_| scenario.world == SystemKind::KUBERNETES)
+                    locate(key).filter(|_| scenario.world == SystemKind::Kubernetes)
                 else {
                     continue;
                 };

@@ -74,7 +74,7 @@ impl Run<'_> {
         let no_routes = [Kind::RoutesDropped, Kind::RoutesMissing];
         let is_caller = |it: &Fact| (&*it.subject, &*it.machine) == call.caller;
         match (miss.kind, miss.failure.place) {
-            _ if scenario.world != SystemKind::KUBERNETES => {
+            _ if scenario.world != SystemKind::Kubernetes => {
                 let is_own = |fact: &Fact| *fact.process == *miss.journey;
                 let dead = self.facts.find(&[Kind::DeadConnection], period, is_own);
                 dead.otherwise(|| self.facts.of(&[Kind::NoQuorum], service, period))

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use harness_scenario::internal::FaultEffect;
 use harness_scenario::outcome::FaultRecord;
 use harness_scenario::outcome::StateKind::{Autoscaled, InForce, RuleTriggered};
 use harness_scenario::outcome::event_kind::RULE_ENDED;
 use harness_scenario::{
-    Action, ChangeAction, FaultAction, Outcome, Programs, ResolvedTarget, StepTrigger, SystemKind,
-    Target,
+    Action, ChangeAction, FaultAction, FaultEffect, Outcome, Programs, ResolvedTarget, StepTrigger,
+    SystemKind, Target,
 };
 use mini_apiserver::rest_client::accessors::split;
 use serde_json::Value;
@@ -220,7 +219,7 @@ impl<'r> Run<'r> {
             let service = service.filter(|it| !it.contains("$("));
             return service.is_none_or(|it| kinds.contains(&Programs::Service(it.to_owned())));
         }
-        scenario.world != SystemKind::KUBERNETES
+        scenario.world != SystemKind::Kubernetes
             || selects(
                 &target.select(&self.records.outcome.settings, &scenario.cluster.zones),
                 kinds,

@@ -235,7 +235,6 @@ pub(crate) fn request_ended(
 
 /// The present figures of a service or a journey.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Live {
     /// The requests that ended within the window.
     pub requests: u64,

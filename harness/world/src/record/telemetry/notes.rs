@@ -82,7 +82,7 @@ pub(crate) fn silent_member(journey: &str, member: Option<String>, waited: f64) 
         record.notes.extend(member.map(|subject| Note {
             kind,
             subject,
-            machine: harness_scenario::internal::commands::CLIENTS.to_owned(),
+            machine: harness_scenario::commands::CLIENTS.to_owned(),
             process: journey.to_owned(),
             detail: String::new(),
             start: at - waited,

@@ -6,7 +6,7 @@
 //!
 //! | request | answer |
 //! |---|---|
-//! | `GET /alarms` | the [`Alert`]s that fire |
+//! | `GET /alarms` | the [`Alert`](pager::Alert)s that fire |
 //! | `GET /success` | the success ratio of each journey in the last minute |
 
 mod pager;
@@ -26,6 +26,7 @@ use super::metrics;
 use crate::base::http::{Answer, Client, IncomingRequest, listen, serve};
 use crate::base::wording::info_with_detail;
 
+#[cfg(test)]
 pub use pager::Alert;
 
 /// The scrape interval. Prometheus' default is a minute; ten seconds are common.
@@ -72,15 +73,6 @@ pub async fn run(env: Env, config: MonitorConfig) -> Result<(), String> {
     };
     serve(&tasks, listener, answer).await;
     Ok(())
-}
-
-/// The alerts that fire at a monitor.
-///
-/// # Errors
-/// The monitor does not answer.
-pub async fn alerts(client: &Client, monitor: SocketAddr) -> Result<Vec<Alert>, String> {
-    let answer = client.get(monitor, "/alarms", SCRAPE_TIMEOUT).await.map_err(|e| e.to_string())?;
-    answer.read()
 }
 
 async fn scrape(client: Client, target: SocketAddr, start: Instant, window: Arc<Lock<Window>>) {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 use apimachinery::selector::Selector;
-use harness_scenario::internal::manifests::server_containers;
+use harness_scenario::manifests::server_containers;
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::{Value, json};
 

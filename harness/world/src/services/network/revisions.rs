@@ -3,7 +3,7 @@
 use apimachinery::resource::Resource;
 use apimachinery::selector::Selector;
 use apimachinery::{manifest, patch, strategic};
-use harness_scenario::internal::manifests::Manifests;
+use harness_scenario::manifests::Manifests;
 use harness_scenario::{Action, ObjectAction, Scenario, Selection};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_scenario::Scenario;
-use harness_scenario::internal::{Calls, describe_object};
 use harness_scenario::platform::{Connection, Profile, Role, Schema};
-use harness_scenario::{Action, ChangeAction};
+use harness_scenario::{Action, Calls, ChangeAction, Scenario, describe_object};
 use mini_apiserver::rest_client::accessors::{items, text};
 use serde_json::Value;
 

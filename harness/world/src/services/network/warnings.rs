@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use harness_scenario::Scenario;
-use harness_scenario::internal::Calls;
 use harness_scenario::platform::Role;
+use harness_scenario::{Calls, Scenario};
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::{Value, json};
 

@@ -113,7 +113,7 @@ impl Network {
             self.history.acknowledge(&request.id, authorisation.by, request.amount);
         }
         let failure = trace.end(&journey, start, approved.is_some());
-        self.history.samples.record_result(&name, began, self.env.wall(), failure);
+        self.history.samples.record(&name, began, self.env.wall(), failure);
     }
 
     async fn authorise(&self, request: &Request) -> Option<Authorisation> {

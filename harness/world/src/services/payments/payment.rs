@@ -5,9 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use harness_scenario::Journey;
 
-/// The services that book payments unless their key `books` says otherwise, each in the book with its name.
-pub const BOOKING_SERVICES: [&str; 2] = ["ledger", "prepaid-ledger"];
-
 /// A request of a journey. It can be repeated safely, because a payment is booked once for its id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {

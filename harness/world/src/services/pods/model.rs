@@ -11,7 +11,7 @@ use apimachinery::quantity;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use harness_scenario::Scenario;
-use harness_scenario::internal::manifests::{main_container, open_ports};
+use harness_scenario::manifests::{main_container, open_ports};
 use harness_scenario::outcome::event_kind::POD_PULL_FAILED;
 use harness_scenario::platform::{Keys, Profile, Schema};
 use harness_sim::World;

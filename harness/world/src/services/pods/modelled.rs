@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
-use harness_scenario::internal::manifests::probe_port;
+use harness_scenario::manifests::probe_port;
 use harness_sim::{Exit, Process, World};
 use mini_apiserver::kubelet::engine::{Execution, Instance, Log};
 use mini_apiserver::rest_client::accessors::items;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_containers::Selector;
-use harness_scenario::internal::manifests::{Manifests, main_container, server_containers};
+use harness_scenario::manifests::{Manifests, main_container, server_containers};
 use harness_scenario::platform::{Profile, Role, Schema};
 use harness_scenario::{Action, ChangeAction, Journey, ObjectAction, Scenario};
 use http::Method;

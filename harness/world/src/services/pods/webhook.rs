@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::future::try_join_all;
 use harness_http::Limits;
 use harness_scenario::Scenario;
-use harness_scenario::internal::manifests::WebhookPort;
+use harness_scenario::manifests::WebhookPort;
 use harness_scenario::platform::{Role, Webhook};
 use http::{Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};

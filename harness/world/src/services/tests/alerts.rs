@@ -7,12 +7,13 @@ use tokio::time::sleep;
 
 use super::support::*;
 use crate::base::http::Client;
-use crate::services::monitor::alerts;
+use crate::services::monitor::Alert;
 
 async fn firing(bank: &Bank) -> Vec<String> {
     let monitor = bank.web("monitor");
     on(bank.world, "customers", move |env| async move {
-        let alerts = alerts(&Client::new(&env), monitor).await.expect("the monitor answers");
+        let response = Client::new(&env).get(monitor, "/alarms", Duration::from_secs(5)).await;
+        let alerts: Vec<Alert> = response.expect("the monitor responds").read().expect("a list");
         alerts.into_iter().map(|alert| alert.journey).collect()
     })
     .await

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use crate::base::http::{Answer, Client, OutgoingRequest, listen, serve};
 use crate::services::client_history::{ClientHistory, collect_books};
 use crate::services::payments::{card_network, data_centre, database};
+use crate::services::pods::container::{self, Spec};
 use crate::services::{Entries, customers, health_check, monitor, service};
 use harness_checkers::Violation;
 use harness_checkers::payments::Books;
@@ -94,7 +95,9 @@ impl Bank {
         let check =
             health_check::HealthCheckConfig { port: WEB, entries: clients, workload, history };
         vec![
-            world.start("customers", "app", |env| customers::run(env, customers_config)),
+            world.start("customers", "app", |env| {
+                customers::run(env, customers_config, Default::default(), None)
+            }),
             world.start("mastercard", "scheme", |env| card_network::run(env, network_config)),
             world.start("pingdom", "check", |env| health_check::run(env, check)),
         ]
@@ -142,7 +145,9 @@ impl Bank {
             database: self.web("database"),
             workload: self.workload.clone(),
         };
-        let process = self.world.start("cluster", name, |env| service::run(env, config));
+        let spec = Spec { service: config.name.clone(), ..Spec::default() };
+        let serve = |env| container::run(env, spec, |container| service::run(container, config));
+        let process = self.world.start("cluster", name, serve);
         self.running.lock().insert(name.to_owned(), process);
     }
 

@@ -1,7 +1,6 @@
 //! Selects the holder of a Lease.
 
-use harness_scenario::internal::FaultEffect;
-use harness_scenario::{Action, FaultAction, Programs, ResolvedTarget};
+use harness_scenario::{Action, FaultAction, FaultEffect, Programs, ResolvedTarget};
 
 use super::FaultInjector;
 use crate::cluster::leases::Leases;

@@ -2,28 +2,17 @@
 
 use std::cmp::Reverse;
 
-use harness_scenario::ResolvedTarget;
-use harness_scenario::internal::Placement;
-use harness_scenario::internal::lists::group_by;
+use harness_scenario::lists::group_by;
 
 use super::FaultInjector;
 use crate::base::topology::Host;
 
 impl FaultInjector {
-    /// Returns the node or zone with the most pods of a service. The oldest pod breaks a tie, so a second
-    /// drain hits the surviving replica instead of the replacement.
-    pub(super) fn machines_at(&self, placement: Placement<'_>) -> Vec<String> {
-        let places = group_by(self.pod_hosts(placement.service()), |a, b| match placement {
-            Placement::Node(_) => a.name == b.name,
-            Placement::Zone(_) => a.zone == b.zone,
-        });
-        let Some(hosts) = places.iter().min_by_key(|it| Reverse(it.len())) else {
-            return Vec::new();
-        };
-        match placement {
-            Placement::Node(_) => vec![hosts[0].name.clone()],
-            Placement::Zone(_) => self.select(ResolvedTarget::Zone(hosts[0].zone.clone())),
-        }
+    /// Returns a host in the place with the most pods of a service. `place` gives a host's name or zone.
+    /// The oldest pod breaks a tie, so a second drain hits the surviving replica instead of the replacement.
+    pub(super) fn busiest(&self, service: &str, place: fn(&Host) -> &str) -> Option<&Host> {
+        let places = group_by(self.pod_hosts(service), |a, b| place(a) == place(b));
+        places.iter().min_by_key(|hosts| Reverse(hosts.len())).map(|hosts| hosts[0])
     }
 
     /// Returns the host of each running pod of a service, the oldest pod first.

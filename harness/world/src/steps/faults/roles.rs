@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use harness_scenario::internal::commands::Role;
+use harness_scenario::commands::Role;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};

@@ -1,8 +1,7 @@
 //! Selects the machines of a target.
 
-use harness_scenario::internal::commands::Commands;
-use harness_scenario::internal::lists::distinct;
-use harness_scenario::internal::{Placement, USERS_LOAD_BALANCER};
+use harness_scenario::commands::Commands;
+use harness_scenario::lists::distinct;
 use harness_scenario::{Action, FaultAction, ResolvedTarget, Target};
 
 use super::FaultInjector;
@@ -57,20 +56,19 @@ impl FaultInjector {
                 self.holders[&role].clone()
             }
             ResolvedTarget::Named(word) => {
-                if let Some(placement) = Placement::named(&word) {
-                    return self.machines_at(placement);
-                }
                 let own = self.groups.iter().filter(|(name, group)| [name, group].contains(&&word));
-                let own = Vec::from_iter(own.map(|(name, _)| name.clone()));
-                if own.is_empty() && word == USERS_LOAD_BALANCER {
-                    return vec![EDGE_BALANCER.to_owned()];
-                }
-                own
+                own.map(|(name, _)| name.clone()).collect()
+            }
+            ResolvedTarget::NodeOf(service) => names(self.busiest(&service, |host| &host.name)),
+            ResolvedTarget::ZoneOf(service) => {
+                let host = self.busiest(&service, |host| &host.zone);
+                host.map(|host| all_of(&host.zone)).unwrap_or_default()
             }
             ResolvedTarget::Holder(lease) => self.select(self.holder(&lease)),
             ResolvedTarget::AllMasters => of_kind("master"),
             ResolvedTarget::AllNodes => of_kind("node"),
             ResolvedTarget::LoadBalancer => vec![API_BALANCER.to_owned()],
+            ResolvedTarget::UsersLoadBalancer => vec![EDGE_BALANCER.to_owned()],
             ResolvedTarget::Programs(programs, on) => {
                 let mut machines = self.select(*on);
                 machines.retain(|name| name.starts_with(programs.machine_kind()));

@@ -30,7 +30,7 @@ fn bank(world: World, scenario: &Scenario, topology: &Topology) -> FaultInjector
         config.observer = Some(observed.on(&config.name));
     });
     let profile = "3.1.8".parse().expect("a release");
-    let etcd = Arc::new(Etcd::start(world, &topology.etcd, 3, profile, config_override));
+    let etcd = Arc::new(Etcd::start(world, &topology.etcd, 3, profile, config_override, None));
     let idle: Program = Arc::new(|_, _| Box::pin(std::future::pending()));
     let on = |host: &Host, names: &[&str]| {
         let units = names.iter().map(|name| Unit::new(world, &host.name, name, idle.clone()));

@@ -48,11 +48,6 @@ impl StepLog {
         (step.ended, step.error) = (Some(at), error);
     }
 
-    /// All outcomes, in the order in which they were added.
-    pub fn all(&self) -> Vec<StepOutcome> {
-        self.0.lock().decided.clone()
-    }
-
     /// Lets no further step begin. Returns the outcomes of all steps that were due.
     pub fn close(&self) -> Vec<StepOutcome> {
         let mut state = self.0.lock();

@@ -11,10 +11,9 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use harness_env::Env;
-use harness_scenario::internal::RULE_VARIABLES;
 use harness_scenario::outcome::event_kind::{RULE_ENDED, RULE_STOPPED};
 use harness_scenario::outcome::{Evidence, StepOutcome};
-use harness_scenario::{Action, FaultAction, Rule, Step, StepTrigger};
+use harness_scenario::{Action, FaultAction, RULE_VARIABLES, Rule, Step, StepTrigger};
 use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 

@@ -48,11 +48,11 @@ fn step_outcome(
         let act = scenario.main_act();
         world.jump_wall(act.starts);
         let due = ScheduledStep::of(world, &request, act, index);
-        sleep(due.at).await;
+        sleep(scenario.step_time(act, &due.step, &request.settings)).await;
         let from = world.now() + shows;
         let runner = StepRunner::new(world, "office", scenario.calendar);
         runner.run(due, move |_, _| Watcher { world, from }).await;
-        *result.lock() = runner.log.all().pop();
+        *result.lock() = runner.log.close().pop();
     });
     outcome.lock().take().expect("the step was due")
 }

@@ -1,7 +1,7 @@
 //! The actions on services whose workloads come from manifests, and the wait for a rollout.
 
 use apimachinery::selector::Selector;
-use harness_scenario::internal::manifests::{InstalledWorkload, main_container};
+use harness_scenario::manifests::{InstalledWorkload, main_container};
 use harness_scenario::platform::Keys;
 use harness_scenario::{Action, ChangeAction};
 use mini_apiserver::common::controller::claims;
@@ -170,7 +170,7 @@ impl ClusterStaff {
         let why = why.or_else(|| {
             ["PodScheduled", "Ready", "ReplicaFailure"].into_iter().find_map(condition)
         });
-        let name = harness_scenario::internal::describe_object(workload);
+        let name = harness_scenario::describe_object(workload);
         format!("{name} does not become ready: {}", why.unwrap_or("it lacks pods".to_owned()))
     }
 

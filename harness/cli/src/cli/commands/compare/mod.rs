@@ -2,7 +2,6 @@
 
 pub mod args;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::engine::Engine;
@@ -22,7 +21,7 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let engine = &search_luck::apply(&scenario, args.search_luck, engine)?;
     let settings = request::settings(&scenario, &args.set)?;
-    let policies = match args.policies.as_deref().filter(|path| !names_built_in(path, &scenario)) {
+    let policies = match &args.policies {
         Some(folder) => policy::of_folder(folder).map_err(|e| CliError::Usage(e.to_string()))?,
         None => policy::built_in(&scenario),
     };
@@ -52,12 +51,4 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
         analyse,
         terminal::comparison,
     )
-}
-
-/// Returns whether a path is absent, and is where earlier releases kept the built-in policies.
-fn names_built_in(path: &Path, scenario: &Scenario) -> bool {
-    let path = path.strip_prefix(".").unwrap_or(path);
-    let own = Path::new("policies").join(format!("{}.toml", scenario.name));
-    let has_own = scenario::POLICIES.iter().any(|(name, _)| *name == scenario.name);
-    has_own && (path == own || path == Path::new("policies")) && !path.exists()
 }

@@ -17,9 +17,8 @@ use harness_explore::formats;
 use harness_explore::runs::{Extent, RunQuery, RunSummary};
 use harness_explore::sweep::RunKey;
 use harness_report::terminal::Table;
-use harness_scenario::Constraint;
 use harness_scenario::outcome::Severity;
-use harness_scenario::{Scenario, Settings, escape};
+use harness_scenario::{Constraint, Scenario, Settings, escape};
 
 /// A row of the covering array with its result.
 #[derive(Serialize)]

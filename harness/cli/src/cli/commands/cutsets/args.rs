@@ -33,7 +33,7 @@ pub struct CutsetsArgs {
     /// In a second search, run these factors' steps even if responders see no symptom. This shows
     /// what makes the steps themselves harmful [default: the `human` factors in the first search's
     /// cut sets]
-    #[arg(long, alias = "force", value_name = "A,B,..", value_delimiter = ',')]
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',')]
     pub force_steps: Option<Vec<String>>,
     /// Set a factor's level or a number's value; `anatomy list SCENARIO` shows both. If the search
     /// varies the factor, this level is used wherever the factor is present. Can be repeated
@@ -48,12 +48,12 @@ pub struct CutsetsArgs {
     pub budget: usize,
     /// How thoroughly to search for factors that prevent the outage (barriers): minimal,
     /// cut-sets, safe-sets or exhaustive
-    #[arg(long, alias = "scrutiny", value_name = "HOW", default_value = "cut-sets",
+    #[arg(long, value_name = "HOW", default_value = "cut-sets",
           value_parser = value_parsers::barrier_search)]
     pub barrier_search: BarrierSearch,
     /// The minimum number of new seeds that confirm each result; more seeds narrow the printed
     /// bounds
-    #[arg(long, alias = "fresh", default_value_t = 2, value_name = "N")]
+    #[arg(long, default_value_t = 2, value_name = "N")]
     pub confirm_seeds: usize,
     /// The cost of changing a factor, used to rank fixes: an integer, or `never` if the factor
     /// cannot be changed. Can be repeated [default: 1]
@@ -61,7 +61,7 @@ pub struct CutsetsArgs {
     pub cost: Vec<String>,
     /// For each cut set, also find the times at which the steps lead to the outage (needs many
     /// runs)
-    #[arg(long, alias = "timing")]
+    #[arg(long)]
     pub time_windows: bool,
     /// Reseed each run until the scenario's rare event (a chance event that the outage needs)
     /// occurs. A seed is skipped after TRIES attempts [default: 10]

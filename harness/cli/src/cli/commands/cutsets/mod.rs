@@ -15,9 +15,8 @@ use harness_explore::formats;
 use harness_explore::scenario_cutsets::run_evaluator::DEFAULT_TEST;
 use harness_explore::scenario_cutsets::{Plan, analyze_cut_sets};
 use harness_report::terminal;
-use harness_scenario::Scenario;
 use harness_scenario::outcome::Severity;
-use harness_scenario::suggest;
+use harness_scenario::{Scenario, suggest};
 
 /// Finds the minimal cut sets of a scenario.
 pub fn run(args: &CutsetsArgs, engine: Engine) -> Result<u8, CliError> {

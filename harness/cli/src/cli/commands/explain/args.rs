@@ -15,7 +15,6 @@ See docs/outages/analyses.md, and docs/outages/what-if.md for --then and --seale
 
 #[derive(Args)]
 #[command(after_help = NOTES)]
-#[command(mut_arg("cache", |arg| arg.alias("out")))]
 pub struct ExplainArgs {
     /// Built-in scenario name, or path to a scenario file
     #[arg(default_value = "monzo-2017")]
@@ -35,11 +34,11 @@ pub struct ExplainArgs {
     pub target: Option<Severity>,
     /// Also run this many seeds with and without each factor, to count how often the factor is
     /// necessary for the outage and how often it is sufficient
-    #[arg(long, alias = "pairs", default_value_t = 0, value_name = "N")]
+    #[arg(long, default_value_t = 0, value_name = "N")]
     pub necessity_seeds: usize,
     /// Also reschedule each step that has a factor, to find the time window in which it causes the
     /// outage (needs many runs)
-    #[arg(long, alias = "timing")]
+    #[arg(long)]
     pub time_windows: bool,
     /// Also find when the outage became unavoidable (sealed), which actor's randomness decided it,
     /// and the last moment at which each action would have helped (needs many runs). Each

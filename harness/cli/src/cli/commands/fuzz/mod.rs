@@ -17,7 +17,7 @@ use crate::cli::{analysis, output, request};
 use args::FuzzArgs;
 use harness_explore::formats;
 use harness_explore::fuzz::{
-    ExpectedExits, LastingSearch, Plan, Search, check_baseline, fuzz_seed_after, fuzz_simple,
+    ExpectedExits, LastingSearch, Plan, Search, check_baseline, fuzz_seed, fuzz_simple,
     simple_schedules,
 };
 use harness_explore::runs::{Execute, RunCache, RunCounter, Runs};
@@ -114,8 +114,8 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
                 progress.is_late()
             };
             match lasting {
-                Some(lasting) => lasting.fuzz_seed_until(seed, &open, &stops_shrinking),
-                None => fuzz_seed_after(&plan, seed, &searches, &open, &stops_shrinking),
+                Some(lasting) => lasting.fuzz_seed(seed, &open, &stops_shrinking),
+                None => fuzz_seed(&plan, seed, &searches, &open, &stops_shrinking),
             }
         })?;
         searches.extend(random);

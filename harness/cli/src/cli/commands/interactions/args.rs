@@ -64,11 +64,10 @@ pub struct InteractionsArgs {
     pub no_fixes: bool,
     /// The version to compare with: its manifests (a file or directory), its scenario file, or its
     /// --json result. A search then labels each finding fixed, still failing or new
-    #[arg(long, value_name = "FILE", required_if_eq_any([("fail_on", "new"), ("fail_on", "worse")]))]
+    #[arg(long, value_name = "FILE", required_if_eq("fail_on", "worse"))]
     pub against: Option<PathBuf>,
-    /// Exit with status 1 on `any` finding, or only on a `new` one. `worse` runs no search, and fails if
-    /// a workload tolerates a rollout, a crash, a drain or a node loss worse than before. `new` and
-    /// `worse` need --against
+    /// Exit with status 1 on `any` finding, or if a workload tolerates a rollout, a crash, a drain or a
+    /// node loss `worse` than before. `worse` runs no search, and needs --against
     #[arg(long, value_name = "WHICH")]
     pub fail_on: Option<FailOn>,
     /// Write the findings or the comparison to this file as JUnit XML

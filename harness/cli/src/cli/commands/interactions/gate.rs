@@ -18,27 +18,22 @@ pub const SUITE: &str = "anatomy interactions";
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum FailOn {
     Any,
-    New,
     Worse,
 }
 
-impl FailOn {
-    /// Returns why a result fails the check, if it does.
-    pub fn failure(self, found: &Interactions) -> Option<String> {
-        match found.statuses().filter(|it| self.rejects(*it)).count() {
-            0 if self == FailOn::New => None,
-            0 => found.inconclusive().map(|why| format!("a run is inconclusive: {why}")),
-            count => Some(format!("--fail-on rejects {}", counted(count, "finding"))),
-        }
+/// Returns why a search fails `--fail-on any`, if it does.
+pub fn failure(found: &Interactions) -> Option<String> {
+    match found.statuses().filter(|status| is_rejected(*status)).count() {
+        0 => found.inconclusive().map(|why| format!("a run is inconclusive: {why}")),
+        count => Some(format!("--fail-on rejects {}", counted(count, "finding"))),
     }
+}
 
-    /// Whether a finding fails the check. One that was not compared has no status.
-    fn rejects(self, status: Option<Status>) -> bool {
-        match status {
-            Some(Status::New) => true,
-            None | Some(Status::StillFailing | Status::Inconclusive) => self == FailOn::Any,
-            Some(Status::Fixed | Status::Blocked | Status::CannotRun) => false,
-        }
+/// Whether a finding fails the check. One that was not compared has no status.
+fn is_rejected(status: Option<Status>) -> bool {
+    match status {
+        None | Some(Status::New | Status::StillFailing | Status::Inconclusive) => true,
+        Some(Status::Fixed | Status::Blocked | Status::CannotRun) => false,
     }
 }
 
@@ -51,8 +46,8 @@ pub fn earlier(
     let Some(path) = &args.against else { return Ok(None) };
     let invalid = |why: String| CliError::Usage(format!("--against {}: {why}", path.display()));
     let earlier = read_earlier(path, &args.set, source, stage).map_err(invalid)?;
-    if args.fail_on.is_some_and(|which| which != FailOn::Any) && !earlier.has_scenario() {
-        let why = "this result embeds no manifests, which `--fail-on new` and `worse` need; pass the earlier \
+    if args.fail_on == Some(FailOn::Worse) && !earlier.has_scenario() {
+        let why = "this result embeds no manifests, which `--fail-on worse` needs; pass the earlier \
                    manifests instead";
         return Err(invalid(why.to_owned()));
     }
@@ -107,27 +102,27 @@ fn read_earlier(
 }
 
 /// Returns one test case for the search and one for each finding. Tolerated findings are skipped.
-pub fn junit(found: &Interactions, fail_on: FailOn, seconds: f64) -> String {
+pub fn junit(found: &Interactions, seconds: f64) -> String {
     let name = |title: &str| format!("{}: {title}", found.scenario);
     let page = anstream::adapter::strip_str(&render::terminal(found)).to_string();
     let mut cases = vec![Case(name("search"), "system-out", String::new(), page)];
     for it in &found.weaknesses {
-        cases.push(case(name(&it.case.title), it.status, fail_on, render::plain(it)));
+        cases.push(case(name(&it.case.title), it.status, render::plain(it)));
     }
     for it in found.earlier_only() {
-        cases.push(case(name(&it.case.title), Some(it.status), fail_on, render::recheck(it)));
+        cases.push(case(name(&it.case.title), Some(it.status), render::recheck(it)));
     }
     if let Some(why) = found.inconclusive() {
-        cases.push(case(name("screening"), Some(Status::Inconclusive), fail_on, why.clone()));
+        cases.push(case(name("screening"), Some(Status::Inconclusive), why.clone()));
     }
     junit::suite(SUITE, &cases, seconds)
 }
 
-fn case(name: String, status: Option<Status>, fail_on: FailOn, text: String) -> Case {
+fn case(name: String, status: Option<Status>, text: String) -> Case {
     if status == Some(Status::Fixed) {
         return Case(name, "system-out", String::new(), text);
     }
-    let element = if fail_on.rejects(status) { "failure" } else { "skipped" };
+    let element = if is_rejected(status) { "failure" } else { "skipped" };
     let label = status.map_or("failing", render::status);
     let summary = xml(text.lines().next().unwrap_or_default());
     Case(name, element, format!(r#" message="{label}: {summary}""#), text)

@@ -116,11 +116,11 @@ fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u
     let saved = save_fixes(&stage, &mut found, &fixes);
     output::defer(saved.map_err(|error| request::unwritable("--cache", &fixes, &error)));
     if let Some(path) = &args.junit {
-        let junit = gate::junit(&found, args.fail_on.unwrap_or(FailOn::Any), clock.seconds());
+        let junit = gate::junit(&found, clock.seconds());
         output::save("--junit", path, junit.as_bytes());
     }
     publish(args, &found, &directory)?;
-    let Some(why) = args.fail_on.and_then(|it| it.failure(&found)) else { return Ok(0) };
+    let Some(why) = args.fail_on.and_then(|_| gate::failure(&found)) else { return Ok(0) };
     output::print_labelled("check failed", &why);
     Ok(1)
 }

@@ -1,7 +1,7 @@
 //! Finds the host names in a workload's variables, arguments and ConfigMaps.
 
 use apimachinery::{items, manifest};
-use harness_scenario::internal::manifests::InstalledWorkload;
+use harness_scenario::manifests::InstalledWorkload;
 use serde_json::Value;
 
 use super::from_manifests::Application;

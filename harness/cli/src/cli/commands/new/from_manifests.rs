@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use harness_scenario::internal::manifests::{InstalledWorkload, Manifests, main_container};
+use harness_scenario::manifests::{InstalledWorkload, Manifests, main_container};
 use harness_scenario::{Scenario, escape};
 use serde_json::Value;
 

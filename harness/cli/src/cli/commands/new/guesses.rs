@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_scenario::internal::manifests::InstalledWorkload;
+use harness_scenario::manifests::InstalledWorkload;
 use serde_json::Value;
 
 use super::addresses::{add_texts, hosts};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use apimachinery::quantity;
-use harness_scenario::internal::manifests::server_containers;
+use harness_scenario::manifests::server_containers;
 use serde_json::{Value, json};
 
 use super::from_manifests::Application;

@@ -11,10 +11,9 @@ use crate::cli::{digest_store, inspection, request};
 use args::ReplayArgs;
 use harness_explore::sweep::RunKey;
 use harness_report::terminal;
-use harness_scenario::Calendar;
 use harness_scenario::outcome::Event;
 use harness_scenario::outcome::digest_trace::TraceFile;
-use harness_scenario::{Outcome, Request, escape};
+use harness_scenario::{Calendar, Outcome, Request, escape};
 
 /// Repeats a run and compares its digest. If it differs, prints the first event that differs from
 /// the stored trace.
@@ -24,8 +23,8 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
     inspection::prepare_directory(args.output.artifacts.as_deref())?;
     args.json.check_summary()?;
     let expected = args.digest.as_deref();
-    let stored = expected.map_or(Ok(None), |it| digest_store::find(&digest_store::folder(), it));
-    request.against = stored.iter().flatten().next().map(|file| file.trace.as_slice().into());
+    let stored = expected.and_then(|it| digest_store::find(&digest_store::folder(), it));
+    request.against = stored.as_ref().map(|file| file.trace.as_slice().into());
     let options =
         inspection::Options { artifacts: args.output.artifacts.as_deref(), ..Default::default() };
     executables::start_recording();
@@ -74,7 +73,7 @@ pub fn replay(args: &ReplayArgs, runner: Runner) -> Result<u8, CliError> {
 
 /// Says why a run differs from the expected one, as far as the stored trace shows it.
 fn why_different(
-    stored: Result<Option<TraceFile<Header>>, String>,
+    stored: Option<TraceFile<Header>>,
     key: &RunKey,
     request: &Request,
     outcome: &Outcome,
@@ -82,22 +81,16 @@ fn why_different(
 ) -> String {
     const RULE: &str = "a digest is valid only for the build that printed it";
     let build = &key.build;
-    let header = match stored {
-        Ok(Some(file)) => file.header,
-        missing => {
-            let why = missing.err().map_or("no trace is stored for it".to_owned(), |error| {
-                format!("its trace cannot be read: {}", escape::terminal(&error))
-            });
-            return format!(
-                "the original run's build and inputs are unknown: {why}\n\
-                 {RULE}; this is build {build}\n"
-            );
-        }
+    let Some(TraceFile { header, .. }) = stored else {
+        return format!(
+            "the original run's build and inputs are unknown: no trace is stored for it\n\
+             {RULE}; this is build {build}\n"
+        );
     };
     let mut page = different_inputs(&header, key, outcome.seed);
     let has_same_inputs = page.is_empty();
     // With other inputs, a run is expected to execute other files.
-    if has_same_inputs && !header.executables.is_empty() {
+    if has_same_inputs {
         page += &executables::differences(&header.executables, executed);
     }
     if header.key.build != *build {

@@ -30,10 +30,10 @@ pub struct ReportArgs {
     #[arg(long, value_name = "DIR")]
     pub explanation: Option<PathBuf>,
     /// Include all `anatomy cutsets` results from this cache directory
-    #[arg(long, alias = "lattice", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     pub cutsets: Option<PathBuf>,
     /// Include the `anatomy compare` result from this cache directory
-    #[arg(long, alias = "league", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     pub comparison: Option<PathBuf>,
     /// Include the recovery map from this `anatomy sweep --range` output file
     #[arg(long, value_name = "FILE.jsonl")]

@@ -41,7 +41,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
     let RecordedRun { scenario, outcome, events } = &run;
     let build = request::program_hash();
     let report = Report { scenario, outcome, events, analyses: &analyses, build: &build };
-    let html = report.html_with_maps(sealing.as_ref(), &maps);
+    let html = report.html(sealing.as_ref(), &maps);
     let page = recorded_run::write("--out", &out, html.as_bytes());
     let mut files = Vec::from_iter(page);
     let no_picture = || CliError::Usage("--picture: the run has no machines to draw".to_owned());
@@ -51,7 +51,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
         files.extend(recorded_run::write("--picture", path, picture.as_bytes()));
     }
     if let Some(path) = &args.markdown {
-        let markdown = report.markdown_with_maps(&maps);
+        let markdown = report.markdown(&maps);
         files.extend(recorded_run::write("--markdown", path, markdown.as_bytes()));
     }
     recorded_run::print_summary(&run, &files, &args.json)?;
@@ -67,7 +67,8 @@ pub fn open(run: &RecordedRun) -> Result<(), CliError> {
     let (analyses, build) = (&Analyses::default(), &request::program_hash());
     let report = Report { scenario, outcome, events, analyses, build };
     let out = temporary_file();
-    recorded_run::write("--open", &out, report.html().as_bytes()).map_or(Ok(()), open_in_browser)
+    recorded_run::write("--open", &out, report.html(None, &[]).as_bytes())
+        .map_or(Ok(()), open_in_browser)
 }
 
 fn temporary_file() -> PathBuf {

@@ -3,7 +3,7 @@
 pub mod args;
 
 use clap::{Args, Command};
-use harness_scenario::internal::reference::{self, Described, Value, one_of};
+use harness_scenario::reference::{self, Described, Value, one_of};
 
 use super::test::args::TestArgs;
 use super::test::settings::Settings;

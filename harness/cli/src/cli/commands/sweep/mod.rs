@@ -12,8 +12,8 @@ use crate::cli::{output, request};
 use args::SweepArgs;
 use harness_explore::formats;
 use harness_explore::runs::{Execute, InconclusiveRun};
-use harness_explore::sweep::{NumberRange, RecoveryMap, RunKey, SweepLine, SweepRow, open_rows};
-use harness_report::terminal::{counted, inconclusive_runs, recovery_maps, summary_of_rows};
+use harness_explore::sweep::{self, NumberRange, RecoveryMap, RunKey, SweepLine};
+use harness_report::terminal::{counted, inconclusive_runs, recovery_maps, summary};
 use harness_scenario::outcome::command;
 use harness_scenario::{Request, Scenario};
 
@@ -36,15 +36,13 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
             args.out.display()
         )));
     }
-    let mut kept = open_rows(&args.out).map_err(|error| CliError::Usage(error.to_string()))?;
+    let mut kept = sweep::open(&args.out).map_err(|error| CliError::Usage(error.to_string()))?;
     // Seed by seed, so that an interrupted sweep covers the whole map.
     let all = args.seeds.clone().flat_map(|seed| (0..cells.len()).map(move |cell| (seed, cell)));
     let mut runs: BTreeSet<(u64, usize)> = Shard::of(args.shard, all).collect();
     let mut rows = kept.all;
-    let others = rows.iter().filter(|row| cell_of(&row.line.key).is_none()).count();
-    rows.retain(|SweepRow { line, .. }| {
-        cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell)))
-    });
+    let others = rows.iter().filter(|row| cell_of(&row.key).is_none()).count();
+    rows.retain(|line| cell_of(&line.key).is_some_and(|cell| runs.remove(&(line.seed, cell))));
     print_reused(rows.len(), others);
 
     if !runs.is_empty() {
@@ -64,8 +62,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
                     let text = format!("seed {seed}{} is inconclusive: {why}", cell.values);
                     bar.suspend(|| output::print_labelled("warning", &text));
                 }
-                let line = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
-                let row = SweepRow { line, inconclusive: outcome.inconclusive };
+                let row = SweepLine::of_run(&scenario, cell.key.clone(), &outcome);
                 let written = json_line(&row).and_then(|text| kept.file.write_all(text.as_bytes()));
                 write_error = write_error.take().or(written.err());
                 rows.push(row);
@@ -75,12 +72,12 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     });
     bar.finish_and_clear();
 
-    rows.sort_by_cached_key(|row| (cell_of(&row.line.key), row.line.seed));
+    rows.sort_by_cached_key(|row| (cell_of(&row.key), row.seed));
     let page = if ranges.is_empty() {
-        summary_of_rows(&scenario, &rows)
+        summary(&scenario, &rows)
     } else {
         let known = rows.iter().filter(|row| !row.shows_nothing());
-        let lines = Vec::from_iter(known.map(|row| row.line.clone()));
+        let lines = Vec::from_iter(known.cloned());
         let maps = RecoveryMap::all(&scenario, &lines, &names).map_err(CliError::Failed)?;
         recovery_maps(&scenario, &maps, &lines)
     };
@@ -100,19 +97,19 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         let runs = counted(failures.len(), "run");
         return Err(CliError::Failed(format!("{runs} failed:\n{}", failures.join("\n"))));
     }
-    Ok(u8::from(rows.iter().any(|row| !row.line.violations.is_empty())))
+    Ok(u8::from(rows.iter().any(|row| !row.violations.is_empty())))
 }
 
-fn unchecked(scenario: &Scenario, rows: &[SweepRow]) -> Vec<InconclusiveRun> {
+fn unchecked(scenario: &Scenario, rows: &[SweepLine]) -> Vec<InconclusiveRun> {
     let unchecked = rows.iter().filter(|row| row.is_unchecked());
-    Vec::from_iter(unchecked.map(|SweepRow { line, inconclusive }| InconclusiveRun {
+    Vec::from_iter(unchecked.map(|line| InconclusiveRun {
         seed: line.seed,
         replay: command("run", scenario, &line.key.settings, line.seed),
-        reasons: inconclusive.clone(),
+        reasons: line.inconclusive.clone(),
     }))
 }
 
-fn json_line(row: &SweepRow) -> std::io::Result<String> {
+fn json_line(row: &SweepLine) -> std::io::Result<String> {
     Ok(serde_json::to_string(&formats::ROW.stamp(row))? + "\n")
 }
 

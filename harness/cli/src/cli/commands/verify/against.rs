@@ -9,7 +9,7 @@ use crate::cli::{output, request};
 use harness_explore::fidelity;
 use harness_explore::runs::Execute;
 use harness_report::terminal;
-use harness_scenario::internal::given_programs::{ETCD, KUBERNETES, PREFIX};
+use harness_scenario::given_programs::{ETCD, KUBERNETES, PREFIX};
 use harness_scenario::{Outcome, Request};
 
 const SEEDS: Range<u64> = 0..5;
@@ -61,7 +61,7 @@ pub fn verify(args: &VerifyArgs, program: &str, spawn: &Execute<'_>) -> Result<u
     });
     args.json.print_summary(
         &serde_json::json!({ "observations": Vec::from_iter(observations) }),
-        || terminal::fidelity_table_of(part, &scenario, &Vec::from_iter(seeds), &rows),
+        || terminal::fidelity_table(part, &scenario, &Vec::from_iter(seeds), &rows),
     )?;
     Ok(u8::from(rows.iter().any(|row| !row.agrees)))
 }

@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 use std::time::Duration;
 
-use harness_explore::workers::Workers;
+use harness_explore::workers::{Failure, Workers};
 use harness_scenario::{Calendar, Request, escape};
 
 use crate::cli::request;
@@ -54,7 +54,7 @@ fn record(request: &Request, file: &Path, timeout: Duration) -> Result<String, S
         launcher: Some(format!("env ANATOMY_CALLS={file}")),
         timeout: timeout.saturating_mul(SLOWDOWN),
     };
-    Ok(workers.execute(request)?.digest.to_string())
+    Ok(workers.execute(request).map_err(Failure::into_text)?.digest)
 }
 
 /// Compares two lists of calls, up to the first place at which they are not the same call.

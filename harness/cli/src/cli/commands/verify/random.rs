@@ -55,12 +55,7 @@ pub fn verify(
     let check_laws = |number: u64| -> Result<BTreeSet<Law>, Broken> {
         let (mut held, path) = (BTreeSet::new(), scratch(number));
         if !only_planted {
-            held = checker.check_with_views(
-                &Case::draw(number),
-                &path,
-                Law::EndsAfterFix,
-                passages,
-            )?;
+            held = checker.check(&Case::draw(number), &path, Law::EndsAfterFix, passages)?;
         }
         if !args.pairs {
             let (laws, missing) = checker.check_story(number, &path, passages)?;
@@ -96,8 +91,7 @@ pub fn verify(
 
     let mut page = format!("{count} random scenarios\n\n   held  broken  law\n");
     let (mut laws, mut saved) = (Vec::new(), Vec::new());
-    let singles =
-        Law::ALL.into_iter().chain(Law::OF_VIEWS).filter(|_| !args.stories).chain(Law::OF_STORIES);
+    let singles = Law::ALL.into_iter().filter(|_| !args.stories).chain(Law::OF_STORIES);
     for law in singles.filter(|_| !args.pairs).chain(Law::OF_PAIRS) {
         let (held, broken) =
             (held.get(&law).unwrap_or(&0), broken.get(&law).map_or(0, BTreeMap::len));
@@ -112,10 +106,7 @@ pub fn verify(
         Law::TruePair => (*number, (Case::plant_pair(*number), found.clone())),
         _ => {
             let path = scratch(*number);
-            (
-                *number,
-                checker.shrink_with_views(Case::draw(*number), found.clone(), &path, passages),
-            )
+            (*number, checker.shrink(Case::draw(*number), found.clone(), &path, passages))
         }
     };
     let mut shrunk = BTreeMap::new();

@@ -31,6 +31,7 @@ use crate::services::{Entries, journeys_from};
 use harness_scenario::outcome::{FailurePlace, FailureReason};
 use harness_scenario::{EntryPoint, Journey, Workload};
 
+#[cfg(test)]
 pub use standin::{AMOUNT_MAX, CARD_MAX};
 
 /// The timeout of a card payment in the cluster. Monzo's value is unknown; a terminal waits about

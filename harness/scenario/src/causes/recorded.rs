@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Evidence, Graph, NodeId, NodeKind, Records, StateId, StepId};
-use crate::internal::Calls;
+use crate::Calls;
 use crate::outcome::buckets::WIDTH;
 use crate::outcome::event_kind::MESH_RESTARTED;
 use crate::outcome::{
@@ -21,9 +21,13 @@ const NOTABLE: f64 = 5.0;
 /// One outage of a run, or its degradation.
 #[derive(Clone, Copy)]
 pub struct Recorded<'a> {
+    /// The scenario.
     pub scenario: &'a Scenario,
+    /// The calls of the scenario's journeys.
     pub calls: &'a Calls,
+    /// The run.
     pub run: Records<'a>,
+    /// One of its outages.
     pub outage: &'a OutagePeriod,
 }
 
@@ -204,6 +208,7 @@ pub fn untested(parts: &[Recorded]) -> Vec<Link> {
 }
 
 impl<'a> Recorded<'a> {
+    /// Returns the states that the run recorded behind this outage.
     pub fn account(&self) -> Option<&'a Account> {
         self.outage.account.as_ref()
     }
@@ -213,10 +218,12 @@ impl<'a> Recorded<'a> {
         self.account().into_iter().flat_map(|it| &it.chains).filter(|it| !it.is_inferred)
     }
 
+    /// Returns the links of all its chains.
     pub fn links(&self) -> impl Iterator<Item = &'a Link> + use<'a> {
         self.chains().flat_map(|it| &it.links)
     }
 
+    /// Returns what ended the outage, as the run recorded it.
     pub fn recorded_ends(&self) -> &'a [Link] {
         self.account().map_or(&[], |it| &it.end)
     }

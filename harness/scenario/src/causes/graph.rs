@@ -14,7 +14,6 @@ use crate::outcome::buckets::WIDTH;
 /// What a node, or a line of a story, is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum NodeKind {
     /// A failed check.
     Violation,
@@ -45,16 +44,24 @@ pub struct StateId(pub usize);
 /// What is known about a node's or an edge's part in the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
+    /// The run has recorded it, and no experiment has decided it.
     Recorded,
+    /// An experiment confirms it.
     Confirmed,
+    /// An experiment contradicts it.
     Refuted,
 }
 
+/// A step, a state or a remark in the cause graph.
 #[derive(Clone)]
 pub struct Node {
+    /// Its role in the story.
     pub kind: NodeKind,
+    /// Its text, and the step or state that it stands for.
     pub link: Link,
+    /// What is known about its part in the failure.
     pub evidence: Evidence,
+    /// Whether it is one of several states that sustain each other.
     pub in_loop: bool,
 }
 
@@ -78,15 +85,18 @@ struct Edge {
 /// A node's place on the timeline. The fields are in sort order.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub struct Place {
+    /// Seconds from the scenario's zero.
     pub at: f64,
     /// The length of the longest chain of causes at the same time.
     rank: usize,
+    /// The node.
     pub node: NodeId,
 }
 
 /// A timeline entry that reports a linked step or state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LinkedEntry {
+    /// Its position in the timeline.
     pub entry: usize,
     /// Of two entries at the same time, the cause has the lower rank.
     pub rank: usize,
@@ -94,6 +104,7 @@ pub struct LinkedEntry {
     pub step: Option<usize>,
 }
 
+/// The causes of a failure. An edge leads from a cause to its effect.
 #[derive(Default)]
 pub struct Graph {
     nodes: Vec<Node>,
@@ -120,6 +131,7 @@ impl Graph {
         (0..self.nodes.len()).map(NodeId)
     }
 
+    /// Adds a node without edges.
     pub fn add(&mut self, kind: NodeKind, link: Link) -> NodeId {
         self.nodes.push(Node { kind, link, evidence: Evidence::Recorded, in_loop: false });
         NodeId(self.nodes.len() - 1)
@@ -131,7 +143,7 @@ impl Graph {
         self.edges.extend((from != to).then_some(Edge { from, to, evidence }));
     }
 
-    pub fn disconnect(&mut self, from: NodeId, to: NodeId) {
+    pub(crate) fn disconnect(&mut self, from: NodeId, to: NodeId) {
         self.edges.retain(|it| it.from != from || it.to != to);
     }
 
@@ -148,14 +160,17 @@ impl Graph {
         self.standing().filter(move |n| self[*n].kind == kind)
     }
 
+    /// Returns the node of a step, if it has one.
     pub fn node_of_step(&self, StepId(step): StepId) -> Option<NodeId> {
         self.of_kind(NodeKind::Step).find(|n| self[*n].link.step == Some(step))
     }
 
+    /// Returns the node of a state, if it has one.
     pub fn node_of_state(&self, StateId(state): StateId) -> Option<NodeId> {
         self.of_kind(NodeKind::State).find(|n| self[*n].link.state == Some(state))
     }
 
+    /// Returns the direct causes of a node.
     pub fn causes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let own = self.edges.iter().filter(move |it| it.to == node);
         own.filter(|it| it.evidence != Evidence::Refuted).map(|it| it.from)

@@ -25,7 +25,6 @@ const CONFIGURATION: [&str; 5] = ["configMap", "downwardAPI", "image", "projecte
 
 /// Where a database keeps data that does not outlive its pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum VolatileData {
     /// In the `emptyDir` volume with this name.
     EmptyDir(String),
@@ -48,7 +47,6 @@ impl fmt::Display for VolatileData {
 
 impl Manifests {
     /// Returns where the service `name` keeps its data, if it is a database that loses the data with a pod.
-    #[doc(hidden)]
     pub fn volatile_data(&self, name: &str) -> Option<VolatileData> {
         // Without a Service, the image more likely runs a client, such as a backup loop.
         let workload = self.workload(name).filter(|workload| workload.route.is_some())?;
@@ -59,7 +57,6 @@ impl Manifests {
     }
 
     /// Returns a warning for each database that loses its data with a pod.
-    #[doc(hidden)]
     pub fn data_warnings(&self) -> impl Iterator<Item = String> {
         self.workloads.iter().filter_map(|workload| {
             Some(format!(

@@ -22,7 +22,6 @@ pub use workloads::{InstalledWorkload, main_container, repository, server_contai
 
 /// The manifests of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Manifests {
     /// Whether the file has the key `manifests`. The cluster then has kube-proxy in place of the mesh.
     pub is_given: bool,

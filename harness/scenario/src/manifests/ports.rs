@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::text;
 use super::workloads::{Services, main_container, server_containers};
-use crate::internal::describe_object;
+use crate::describe_object;
 
 pub(crate) const PROBES: [&str; 3] = ["readinessProbe", "livenessProbe", "startupProbe"];
 

@@ -9,7 +9,6 @@ use super::{ports, text};
 
 /// A Deployment, a StatefulSet or a DaemonSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InstalledWorkload {
     /// Its name in the scenario: its own, after its namespace if another workload has the same.
     pub service: String,

@@ -7,7 +7,6 @@ use super::{Manifests, text};
 
 /// A kind of object in one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ApiResource {
     /// `apps/v1`.
     pub api_version: String,

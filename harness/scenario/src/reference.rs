@@ -87,7 +87,6 @@ impl<K, V: Described> Described for BTreeMap<K, V> {
 /// Declares structs that serde reads with keys in kebab case, and implements [`Described`] for them.
 ///
 /// After the type of a field, `=> schema` gives keywords that replace those of the type.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! tables {
     ($(
@@ -104,12 +103,12 @@ macro_rules! tables {
             $field_visibility $field: $type,
         )*}
 
-        impl $crate::internal::reference::Described for $name {
-            fn schema() -> $crate::internal::reference::Value {
+        impl $crate::reference::Described for $name {
+            fn schema() -> $crate::reference::Value {
                 let has_defaults = [$(stringify!($($attribute)*)),*]
                     .iter()
                     .any(|it| it.starts_with("serde") && it.contains("default"));
-                $crate::internal::reference::table([$($crate::internal::reference::field::<$type>(
+                $crate::reference::table([$($crate::reference::field::<$type>(
                     stringify!($field),
                     &[$($doc),*],
                     &[$($((stringify!($word), concat!($($text)?))),*)?],

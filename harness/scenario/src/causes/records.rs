@@ -6,13 +6,17 @@ use crate::outcome::{ActSpan, Link, OutagePeriod, State, StepOutcome, TimelineEn
 /// What a graph is built from. An outcome and the cached summary of a run both have it.
 #[derive(Clone, Copy)]
 pub struct Records<'a> {
+    /// The acts, in order.
     pub acts: &'a [ActSpan],
+    /// The steps that were due.
     pub steps: &'a [StepOutcome],
+    /// The relevant events, in order of time.
     pub timeline: &'a [TimelineEntry],
     /// `None` if an earlier release stored the run.
     pub states: Option<&'a [State]>,
     /// The outages with the largest loss first, or else the degradation.
     pub outages: &'a [OutagePeriod],
+    /// Whether a checker found a violation.
     pub has_violation: bool,
 }
 
@@ -31,6 +35,7 @@ pub fn announcements<'a>(
 }
 
 impl<'a> Records<'a> {
+    /// Returns the records of an outcome that has these outages.
     pub fn of(outcome: &'a Outcome, outages: &'a [OutagePeriod]) -> Self {
         Records {
             acts: &outcome.acts,

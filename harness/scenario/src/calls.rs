@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::internal::manifests::InstalledWorkload;
+use crate::manifests::InstalledWorkload;
 use crate::outcome::TimelineEntry;
 use crate::platform::{Profile, Role, Schema};
 use crate::{Action, ChangeAction, Journey, Scenario, Settings};
@@ -92,14 +92,14 @@ impl Calls {
     }
 
     /// Returns the service of a pod. The name of a pod begins with that of its owner.
-    pub fn service_of_pod(&self, pod: &str) -> Option<&str> {
+    pub(crate) fn service_of_pod(&self, pod: &str) -> Option<&str> {
         let name = pod.rsplit('/').next()?;
         let is_owner = |it: &&String| name.strip_prefix(*it).is_some_and(|it| it.starts_with('-'));
         self.is_shared.keys().filter(is_owner).max_by_key(|it| it.len()).map(String::as_str)
     }
 
     /// Returns the service of an object such as `deployment/web`, if it belongs to one by its name.
-    pub fn service_of_object(&self, object: &str) -> Option<&str> {
+    pub(crate) fn service_of_object(&self, object: &str) -> Option<&str> {
         let (kind, name) = object.split_once('/')?;
         let is_routed = |it: &&InstalledWorkload| {
             it.route.as_ref().is_some_and(|route| route.rsplit('/').next() == Some(name))
