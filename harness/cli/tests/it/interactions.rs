@@ -204,11 +204,11 @@ fn result_of_an_earlier_release_is_rechecked_but_cannot_show_what_is_new() {
     assert!(folder.output(&format!("{check} --skip kill"), 2).contains("no candidate is selected"));
 }
 
-/// Returns the fragile shop with the result that release 0.5.0 wrote for it.
-fn stored_shop() -> Folder {
+/// Returns the fragile shop with the result that a release wrote for it.
+fn stored_shop(release: &str) -> Folder {
     let folder = Folder::new("old-against");
     for name in ["fragile-shop.toml", "fragile-shop.yaml", "against.json"] {
-        let stored = format!("{}/tests/stored/0be81dd9/{name}", env!("CARGO_MANIFEST_DIR"));
+        let stored = format!("{}/tests/stored/{release}/{name}", env!("CARGO_MANIFEST_DIR"));
         std::fs::copy(stored, folder.path(name)).expect(name);
     }
     folder
@@ -217,11 +217,13 @@ fn stored_shop() -> Folder {
 #[test]
 #[ignore = "slow"]
 fn stored_result_with_manifests_shows_what_is_fixed() {
-    let folder = stored_shop();
-    let check = "--only rollout:api --no-fixes --against against.json";
-    assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
-    replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
-    assert_eq!(search(&folder, check, "fixed", 0)["rechecked"][0]["status"], "fixed");
+    for release in ["0be81dd9", "f07761f2"] {
+        let folder = stored_shop(release);
+        let check = "--only rollout:api --no-fixes --against against.json";
+        assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
+        replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
+        assert_eq!(search(&folder, check, "fixed", 0)["rechecked"][0]["status"], "fixed");
+    }
 }
 
 #[test]

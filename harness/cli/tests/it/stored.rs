@@ -17,10 +17,11 @@ use harness_explore::sweep::{self, SweepLine};
 use harness_explore::workers::Question;
 use harness_report::incident_report::analysis_files::{Analyses, AnalysisDirs};
 use harness_report::incident_report::{read_maps, read_sealing};
+use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 7] =
-    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9"];
+const RELEASES: [&str; 8] =
+    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2"];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)
@@ -219,6 +220,23 @@ fn saved_pair_is_still_harmful_only_with_both_faults() {
             Outcome::from_json(&json).expect("an outcome").severity
         });
         assert!(both > first.max(second), "{both:?}, {first:?}, {second:?}");
+    }
+}
+
+#[test]
+fn stored_regression_has_a_scenario_that_still_shows_it() {
+    for release in &RELEASES[7..] {
+        let result = parse(&read(stored(release).join("worse.json")));
+        let workloads = result["workloads"].as_array().expect("a list").iter();
+        let mut experiments =
+            workloads.flat_map(|workload| workload["experiments"].as_array().expect("a list"));
+        let worse = experiments.find(|experiment| experiment["is_worse"] == true).expect(release);
+        let words = shlex::split(worse["replay"].as_str().expect("a command")).expect("words");
+        let file = stored(release).join("worse.toml").to_string_lossy().into_owned();
+        let mut run = vec!["run", &file, "--json", "-"];
+        run.extend(words[3..].iter().map(String::as_str));
+        let outcome = Outcome::from_json(&succeed(&run).0).expect("an outcome");
+        assert!(outcome.severity > Severity::Ok, "{release}");
     }
 }
 

@@ -216,7 +216,7 @@ fn comparison_that_checks_nothing_does_not_pass() {
 #[test]
 #[ignore = "slow"]
 fn result_of_release_0_5_supplies_the_earlier_manifests() {
-    let folder = super::stored_shop();
+    let folder = super::stored_shop("0be81dd9");
     super::replace(&folder, "fragile-shop.yaml", "replicas: 2", "replicas: 1");
     let line =
         format!("{} --against against.json", CHECK.replace("shop.toml", "fragile-shop.toml"));
