@@ -14,7 +14,7 @@ use crate::settings::{Setting, Settings};
 use crate::step::{Act, Step};
 use crate::system::SystemKind;
 use crate::time::calendar::Calendar;
-use crate::{known_names, placeholder, platform};
+use crate::{Action, ObjectAction, known_names, placeholder, platform};
 
 /// A checked scenario.
 #[derive(Clone, Debug)]
@@ -261,6 +261,20 @@ impl Scenario {
     /// Returns the steps of all acts.
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         self.acts.iter().flat_map(|act| &act.steps)
+    }
+
+    /// Whether [`Scenario::source`] contains a Secret, in its manifests or in a step.
+    pub fn embeds_secret(&self) -> bool {
+        let applied = self.steps().flat_map(|step| match &step.action {
+            Action::Object(ObjectAction::Apply(text)) => self.manifests.objects_of(text),
+            _ => Vec::new(),
+        });
+        self.manifests
+            .objects
+            .iter()
+            .cloned()
+            .chain(applied)
+            .any(|object| object["kind"] == "Secret")
     }
 
     /// Returns the hash of the file's text in hexadecimal, as results contain it.

@@ -1,6 +1,8 @@
 //! The common part of all analyses: stored runs, progress, and the output of results.
 
+use std::fs::Permissions;
 use std::io::IsTerminal;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -100,6 +102,17 @@ pub fn check_replaceable(option: &str, format: Format, path: &Path) -> Result<()
     guard::check_content(option, path)?;
     formats::check_replaceable(format, path)
         .map_err(|error| request::unwritable(option, path, &error))
+}
+
+/// Keeps other users and Git out of a directory of ours, if the scenarios saved in it embed a Secret.
+pub fn protect_secrets(directory: &Path, scenario: &Scenario) -> Result<(), CliError> {
+    if !scenario.embeds_secret() {
+        return Ok(());
+    }
+    std::fs::create_dir_all(directory)
+        .and_then(|()| std::fs::set_permissions(directory, Permissions::from_mode(0o700)))
+        .and_then(|()| std::fs::write(directory.join(".gitignore"), "*\n"))
+        .map_err(|error| request::unwritable("--cache", directory, &error))
 }
 
 /// Formats a result as JSON.

@@ -53,8 +53,8 @@ fn omitted_restart_is_inconclusive_and_not_a_fix() {
 
     // The second sweep reads the rows of the first.
     let sweep = "sweep s.toml --seeds 1 -o rows";
-    for line in [sweep, sweep, "explain s.toml --verbose"] {
-        let page = folder.output(&format!("{line} --set restart=off"), 0);
+    for (line, status) in [(sweep, 1), (sweep, 1), ("explain s.toml --verbose", 0)] {
+        let page = folder.output(&format!("{line} --set restart=off"), status);
         assert!(page.contains("1 inconclusive run") && !page.contains(" ok"), "{page}");
     }
 }

@@ -4,6 +4,7 @@ mod application;
 mod findings;
 mod worse;
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -223,6 +224,49 @@ fn stored_result_with_manifests_shows_what_is_fixed() {
         assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");
         replace(&folder, "fragile-shop.yaml", "Recreate", "RollingUpdate");
         assert_eq!(search(&folder, check, "fixed", 0)["rechecked"][0]["status"], "fixed");
+    }
+}
+
+#[test]
+fn kustomization_selects_the_files_and_must_change_no_object() {
+    let folder = fragile_shop();
+    std::fs::create_dir(folder.path("deploy")).expect("a directory");
+    folder.write("deploy/shop.yaml", &folder.read("fragile-shop.yaml"));
+    folder.write("deploy/unlisted.yaml", "spec: {replicas: 0}");
+    let scenario = folder.read("fragile-shop.toml").replace("\"fragile-shop.yaml\"", "'deploy'");
+    for literal in [true, false] {
+        folder.write("own.toml", &format!("literal-manifests = {literal}\n{scenario}"));
+        folder.write("deploy/kustomization.yaml", "resources: [shop.yaml]");
+        folder.output("check own.toml", 0);
+        for key in ["patches", "replicas", "components", "images"] {
+            folder
+                .write("deploy/kustomization.yaml", &format!("resources: [shop.yaml]\n{key}: [a]"));
+            for line in [
+                "check own.toml",
+                "new other --from-manifests deploy",
+                "interactions fragile-shop.toml --against deploy --fail-on worse",
+            ] {
+                let message = folder.output(line, 2);
+                assert!(message.contains("needs kustomize") && message.contains(key), "{message}");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn saved_secrets_are_hidden_from_other_users_and_from_git() {
+    let folder = fragile_shop();
+    let secret =
+        "---\n{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {key: hush}}\n";
+    folder.write("fragile-shop.yaml", &(folder.read("fragile-shop.yaml") + secret));
+    folder.output("interactions fragile-shop.toml --only cordon --budget 0 --window 10s", 0);
+    folder.output("fuzz fragile-shop.toml --seeds 1", 0);
+    assert!(folder.read(".anatomy/interactions/fragile-shop/result.json").contains("hush"));
+    for directory in [".anatomy/interactions/fragile-shop", ".anatomy/hunt"] {
+        let metadata = std::fs::metadata(folder.path(directory)).expect(directory);
+        assert_eq!(metadata.permissions().mode() & 0o777, 0o700, "{directory}");
+        assert_eq!(folder.read(&format!("{directory}/.gitignore")), "*\n");
     }
 }
 

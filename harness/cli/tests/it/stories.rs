@@ -254,10 +254,7 @@ fn new_follows_the_kustomization_keeps_braces_and_gives_workers_storage() {
     prints(&["run", &file], &["all objectives met"]);
     shop.write("shop-2.toml", &text.replace("literal-manifests = true\n", ""));
     let warnings = said(&["check", &file]);
-    assert!(
-        warnings.contains("`${workers}`") && warnings.contains("the kustomization is ignored"),
-        "{warnings}"
-    );
+    assert!(warnings.contains("`${workers}`"), "{warnings}");
 }
 
 #[test]

@@ -67,7 +67,6 @@ pub(super) struct Entries {
     pub inline: Vec<String>,
     /// The number of inline entries before the first path.
     first_path: usize,
-    pub is_literal: bool,
 }
 
 impl Entries {
@@ -83,8 +82,7 @@ impl Entries {
             |entry: &String| entry.contains('\n') || entry.trim_start().starts_with('{');
         let first_path = entries.clone().take_while(is_inline).count();
         let (inline, paths) = entries.partition(is_inline);
-        let is_literal = table.get("literal-manifests") == Some(&toml::Value::Boolean(true));
-        Entries { paths, inline, first_path, is_literal }
+        Entries { paths, inline, first_path }
     }
 }
 

@@ -40,9 +40,8 @@ tables! {
         _include: Option<Value> => text_or_list(),
         /// [YAML files](outages/manifests.md#the-key-manifests) to apply at startup.
         pub manifests: Option<Spanned<WrittenManifest>>,
-        /// Whether manifests are [read as `kubectl` reads
-        /// them](outages/manifests.md#the-key-manifests): a kustomization selects the files in its
-        /// directory, and braces are not expanded. Default: `false`.
+        /// Whether braces in [manifests](outages/manifests.md#the-key-manifests) stay as they are,
+        /// even around the name of a factor or number. Default: `false`.
         #[serde(default)]
         pub literal_manifests: bool,
         /// The default `--budget` of `anatomy interactions`.

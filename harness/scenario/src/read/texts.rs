@@ -169,23 +169,15 @@ impl Attachments {
         }
         let mut texts = Vec::new();
         let path = Path::new(sources.path_at(&span)).parent().unwrap_or(Path::new("")).join(value);
-        let listing =
-            Listing::of(&path, self.is_literal).map_err(|why| problem(span.clone(), why))?;
-        let paths = listing.files;
-        self.warnings.extend(listing.warnings);
-        if !self.is_literal {
-            let sorted = |paths: &[std::path::PathBuf]| {
-                std::collections::BTreeSet::from_iter(paths.iter().cloned())
-            };
-            let is_same = Listing::of(&path, true)
-                .is_ok_and(|it| it.warnings.is_empty() && sorted(&it.files) == sorted(&paths));
-            self.warnings.extend((!is_same).then(|| {
-                format!(
-                    "all files in {} are installed as they are, and the kustomization is ignored; \
-                     see `literal-manifests`",
-                    path.display()
-                )
-            }));
+        let Listing { files: paths, warnings: unapplied } =
+            Listing::of(&path, true).map_err(|why| problem(span.clone(), why))?;
+        // Without its patches, a run would judge an installation that the user does not have.
+        if !unapplied.is_empty() {
+            let (path, keys) = (path.display(), unapplied.join("\n"));
+            return Err(problem(
+                span,
+                format!("{path} needs kustomize, which anatomy does not run:\n{keys}"),
+            ));
         }
         if paths.is_empty() {
             let message = format!("{} has no *.yaml, *.yml or *.json files", path.display());

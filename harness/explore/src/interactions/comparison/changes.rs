@@ -65,10 +65,8 @@ impl Files {
     pub fn of(written: &Source) -> Self {
         let entries = Entries::of(written);
         let directory = Path::new(&written.file).parent().unwrap_or(Path::new(""));
-        let listings = entries
-            .paths
-            .iter()
-            .flat_map(|path| Listing::of(&directory.join(path), entries.is_literal));
+        let listings =
+            entries.paths.iter().flat_map(|path| Listing::of(&directory.join(path), true));
         let files = listings.flat_map(|listing| listing.files).filter_map(|path| {
             let text = read_text(&path).ok()?;
             Some(File { objects: manifest::objects(&text).ok()?, path, text })

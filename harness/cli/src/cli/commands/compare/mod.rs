@@ -30,6 +30,9 @@ pub fn run(args: &CompareArgs, engine: Engine) -> Result<u8, CliError> {
         request::check_constraints(&scenario, &settings, &format!("policy `{}`", policy.name))?;
     }
     let folder = analysis::folder(&args.analysis).join("variants");
+    if args.variants > 0 {
+        analysis::protect_secrets(&folder, &scenario)?;
+    }
     let analyse = |runs: &Runs<'_>, progress: &dyn ProgressReporter| {
         let mut found = compare_policies(runs, &settings, &policies, args.seeds.clone())?;
         if args.variants > 0 {

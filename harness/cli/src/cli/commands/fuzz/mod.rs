@@ -50,6 +50,10 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
     let file = format!("{}.json", scenario.name);
     analysis::check_replaceable("--cache", formats::FUZZ_RESULT, &folder.join(&file))?;
     args.analysis.json.check(formats::FUZZ_RESULT)?;
+    // A directory that the user names can contain other files.
+    if args.analysis.cache.is_none() {
+        analysis::protect_secrets(&folder, &scenario)?;
+    }
     // A run stops at the target severity, so another target needs other runs. Seeds are searched in
     // parallel and may generate the same text, so each has its own cache.
     let kept = folder.join(args.target.name());

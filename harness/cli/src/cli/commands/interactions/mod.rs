@@ -79,6 +79,7 @@ fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u
         tests_fixes: !args.no_fixes,
         against: gate::earlier(args, &source, &stage)?,
     };
+    analysis::protect_secrets(&directory, &scenario)?;
     let baseline = stage.baseline().map_err(CliError::Usage)?;
     let progress = analysis::Bar::of(&baseline, args.analysis.workers.jobs());
     let caches = Caches {

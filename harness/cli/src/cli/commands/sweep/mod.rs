@@ -97,7 +97,7 @@ pub fn sweep(args: &SweepArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         let runs = counted(failures.len(), "run");
         return Err(CliError::Failed(format!("{runs} failed:\n{}", failures.join("\n"))));
     }
-    Ok(u8::from(rows.iter().any(|row| !row.violations.is_empty())))
+    Ok(u8::from(rows.iter().any(|row| !row.violations.is_empty() || row.is_unchecked())))
 }
 
 fn unchecked(scenario: &Scenario, rows: &[SweepLine]) -> Vec<InconclusiveRun> {
