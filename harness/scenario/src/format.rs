@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::mark::{self, Marked};
+
 /// A kind of stored data, and the latest version of its format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Format {
@@ -38,12 +40,12 @@ pub enum FormatError {
     },
 }
 
-/// A struct or map that is serialized with the key `format` before its own keys.
+/// A struct or map that is serialized with the key `format` and the [`mark`] before its own keys.
 #[derive(Debug, Serialize)]
 pub struct Stamped<'a, T> {
     format: u32,
     #[serde(flatten)]
-    data: &'a T,
+    data: Marked<'a, T>,
 }
 
 /// The only key that all versions have in common.
@@ -68,9 +70,9 @@ impl Format {
         self.latest
     }
 
-    /// Adds the latest version to `data`, which must serialize as a struct or map.
+    /// Adds the latest version and the mark to `data`, which must serialize as a struct or map.
     pub fn stamp<T: Serialize>(self, data: &T) -> Stamped<'_, T> {
-        Stamped { format: self.latest, data }
+        Stamped { format: self.latest, data: mark::json(data) }
     }
 
     /// Returns the version of a JSON object. Other text counts as the first version, so that its
@@ -124,7 +126,7 @@ mod tests {
     #[test]
     fn stamped_data_begins_with_the_latest_version() {
         let text = serde_json::to_string(&ROW.stamp(&serde_json::json!({"seed": 1})));
-        assert_eq!(text.expect("JSON"), r#"{"format":2,"seed":1}"#);
+        assert_eq!(text.expect("JSON"), r#"{"format":2,"generated_by":"anatomy","seed":1}"#);
         assert_eq!(ROW.of_json(r#"{"format":2,"seed":1}"#), Ok(2));
     }
 

@@ -20,6 +20,7 @@ pub mod known_names;
 mod library;
 pub mod lists;
 pub mod manifests;
+pub mod mark;
 pub mod outcome;
 mod placeholder;
 pub mod platform;

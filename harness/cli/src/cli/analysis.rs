@@ -10,6 +10,7 @@ use harness_env::Lock;
 use harness_report::terminal::{self, counted};
 use indicatif::ProgressBar;
 use serde::Serialize;
+use serde_json::Value;
 
 use super::args::AnalysisArgs;
 use super::engine::Engine;
@@ -62,7 +63,7 @@ pub fn run<T: Serialize, E: Into<CliError>>(
     analyse: impl FnOnce(&Runs<'_>, &dyn ProgressReporter) -> Result<T, E>,
     render: impl FnOnce(&T) -> String,
 ) -> Result<u8, CliError> {
-    check_replaceable("--cache", format, &folder(args).join(file))?;
+    check_cached(format, &folder(args).join(file), names_scenario)?;
     args.json.check(format)?;
     let progress = Bar::of(scenario, args.workers.jobs());
     let runs = runs(scenario, args, engine, &progress)?;
@@ -97,9 +98,28 @@ pub fn of_outage<T>(
     Ok(runs.with_focus(&focus, analyse)?)
 }
 
-/// Checks, before any run, that the file for a result is not the user's and has no newer format.
-pub fn check_replaceable(option: &str, format: Format, path: &Path) -> Result<(), CliError> {
-    guard::check_content(option, path)?;
+/// Checks, before any run, that a result in the cache is ours and has no newer format.
+///
+/// The results of releases before 0.7.0 have no mark, and must not block their cache. The user did not
+/// name this file, so it also counts as ours if its JSON is what `is_result` expects there.
+pub fn check_cached(
+    format: Format,
+    path: &Path,
+    is_result: fn(&Value) -> bool,
+) -> Result<(), CliError> {
+    guard::check_owner("--cache", path, |path| {
+        Ok(serde_json::from_slice(&std::fs::read(path)?).is_ok_and(|json| is_result(&json)))
+    })?;
+    check_format("--cache", format, path)
+}
+
+/// Whether a result names its scenario, as that of every analysis except `fuzz` does.
+pub fn names_scenario(result: &Value) -> bool {
+    result["scenario"].is_string()
+}
+
+/// Checks, before any run, that the file for a result has no newer format.
+pub fn check_format(option: &str, format: Format, path: &Path) -> Result<(), CliError> {
     formats::check_replaceable(format, path)
         .map_err(|error| request::unwritable(option, path, &error))
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::args::JsonArgs;
 use super::error::CliError;
-use super::{analysis, guard, output, recorded_run};
+use super::{analysis, output, recorded_run};
 use harness_scenario::Format;
 
 /// The results that no command reads back.
@@ -20,7 +20,7 @@ impl JsonArgs {
     pub fn check(&self, format: Format) -> Result<(), CliError> {
         let Some(path) = self.path.as_ref().filter(|_| !self.is_printed()) else { return Ok(()) };
         recorded_run::check_writable("--json", path)?;
-        analysis::check_replaceable("--json", format, path)
+        analysis::check_format("--json", format, path)
     }
 
     /// As [`JsonArgs::check`], for [`JsonArgs::print_summary`].
@@ -30,10 +30,6 @@ impl JsonArgs {
 
     /// Prints the usual output or `json`, and writes `json` to its file.
     pub fn print(&self, json: &str, usual: impl FnOnce() -> String) {
-        debug_assert!(
-            guard::is_result(json),
-            "add this result's keys to the guard, or no run can replace it"
-        );
         if !self.is_printed() {
             output::print_result(&usual());
         }

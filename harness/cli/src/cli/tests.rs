@@ -137,7 +137,8 @@ fn outcome_and_events_are_written_as_json() {
     }
     let lines = std::fs::read_to_string(&events).expect("the events");
     assert_eq!(lines.lines().count(), 3);
-    assert!(lines.starts_with(r#"{"time":"2017-10-27T14:10:00.250+01:00","index":0,"#), "{lines}");
+    let first = r#"{"generated_by":"anatomy","time":"2017-10-27T14:10:00.250+01:00","index":0,"#;
+    assert!(lines.starts_with(first), "{lines}");
     std::fs::remove_dir_all(&folder).expect("the folder");
 }
 

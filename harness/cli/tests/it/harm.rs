@@ -25,11 +25,12 @@ fn write_that_fails_leaves_the_old_file() {
         "merge rows -o old.json",
     ] {
         for link in ["", "ln old.json other;"] {
-            let old = "rm -f other; echo old >old.json";
+            let earlier = r#"{"format":1,"generated_by":"anatomy"}"#;
+            let old = format!("rm -f other; printf %s '{earlier}' >old.json");
             shell(&format!("{setup}; {old}; {link} ulimit -f 1; anatomy {command}"))
                 .assert(2, &["old.json: File too large"]);
             let kept = std::fs::read_to_string(folder.path("old.json")).expect("a file");
-            assert_eq!(kept, "old\n", "{link} {command}");
+            assert_eq!(kept, earlier, "{link} {command}");
         }
     }
     if !can_run_python() {

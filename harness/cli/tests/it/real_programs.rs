@@ -322,7 +322,9 @@ fn set_is_checked_and_exported_without_a_journey() {
     let (status, outcome) = run(&[&file, "--history", &history]);
     assert_eq!((status, outcome["severity"].as_str()), (0, Some("ok")), "{outcome}");
     assert!(outcome["real_programs"]["notes"].to_string().contains("checked in the set"));
-    let history = parse(&std::fs::read_to_string(history).expect("a file"));
+    let history = std::fs::read_to_string(history).expect("a file");
+    assert!(harness_scenario::mark::is_in(history.as_bytes()), "the next run could not replace it");
+    let history = parse(&history);
     let last = history
         .as_array()
         .expect("a list")

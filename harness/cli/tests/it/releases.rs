@@ -72,8 +72,10 @@ fn outcomes_of_earlier_releases_open_whole() {
         let text = read(&file);
         let outcome = Outcome::from_json(&text).expect(&file);
         let mut old: Value = serde_json::from_str(&text).expect("JSON");
-        // The version belongs to the file, and not to the outcome.
-        old.as_object_mut().expect("an object").remove("format");
+        // These keys belong to the file, and not to the outcome.
+        old.as_object_mut()
+            .expect("an object")
+            .retain(|key, _| key != "format" && key != "generated_by");
         assert_contains(&serde_json::to_value(outcome).expect("JSON"), &old, &file);
     }
     let error = Outcome::from_json("{\"format\": 2}").expect_err("a newer format");

@@ -51,8 +51,10 @@ fn assert_whole(text: &str, opened: &impl serde::Serialize) {
         }
     }
     let mut old = parse(text);
-    // The version belongs to the file, and not to the opened value.
-    old.as_object_mut().expect("an object").remove("format");
+    // These keys belong to the file, and not to the opened value.
+    old.as_object_mut()
+        .expect("an object")
+        .retain(|key, _| key != "format" && key != "generated_by");
     check("", &old, &serde_json::to_value(opened).expect("JSON"));
 }
 
@@ -169,6 +171,25 @@ fn stored_rows_of_a_range_open_whole_and_give_a_map() {
 
 #[test]
 #[ignore = "slow"]
+fn cache_with_the_results_of_an_earlier_release_is_still_used() {
+    let (folder, (file, _)) = (Folder::new("old-cache"), tiny());
+    let cache = folder.path("");
+    for (sample, name, command) in [
+        ("explanation.json", "explanation.json", "explain"),
+        ("lattice-total.json", "lattice-total.json", "cutsets --confirm-seeds 1"),
+        ("league.json", "league.json", "compare --seeds 1"),
+        ("finds.json", "tiny.json", "fuzz --seeds 1 --set first=off --set second=off"),
+    ] {
+        for release in RELEASES {
+            std::fs::copy(stored(release).join(sample), folder.path(name)).expect(sample);
+            succeed(&Vec::from_iter(command.split(' ').chain([&*file, "--cache", &cache])));
+            assert!(folder.read(name).contains("generated_by"), "{release}: {name}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn stored_odds_are_replaced_by_a_new_result() {
     for release in &RELEASES[2..] {
         let (folder, old) =
@@ -249,7 +270,7 @@ fn data_of_a_newer_format_is_refused_and_unchanged() {
         assert_rejected(arguments, &[name, "format 2, which is newer than this program"]);
         assert_eq!(read(folder.path(name)), text, "{arguments:?}");
     };
-    let newer = "{\"format\":2,\"other\":[]}\n";
+    let newer = "{\"format\":2,\"generated_by\":\"anatomy\",\"other\":[]}\n";
     for (name, command, option) in [
         ("explanation.json", "explain", "--explanation"),
         ("lattice-total.json", "cutsets", "--cutsets"),
@@ -263,7 +284,7 @@ fn data_of_a_newer_format_is_refused_and_unchanged() {
     refuses("rows", newer, &["merge", &old.to_string_lossy(), "--out", &rows]);
     refuses("rows", newer, &["cover", &file, "--cache", &dir, "--out", &rows]);
     // The last two are what an editor and a killed program leave.
-    for text in [newer, newer.trim_end(), &newer[..15]] {
+    for text in [newer, newer.trim_end(), &newer[..40]] {
         refuses("rows", text, &["sweep", &file, "--seeds", "0..1", "--out", &rows]);
         refuses("rows", text, &["merge", &rows, "--out", &merged]);
     }

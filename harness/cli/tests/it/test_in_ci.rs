@@ -1,5 +1,7 @@
 //! What `anatomy test` does for a job of a CI system and for its reader: signals, programs, ranks and earlier entries.
 
+use harness_scenario::mark::COMMENT;
+
 use crate::real_programs::{can_run, can_run_python};
 use crate::test_command::shell;
 
@@ -161,9 +163,9 @@ fn earlier_pass_survives_neither_a_full_disk_nor_lost_workers() {
             r#"unshare -Urm sh <<'END'
             program="$PWD/python/reads_first.py"
             cd "$OUT" && mkdir small && mount -t tmpfs -o size=512k,nr_inodes=16 none small || exit 9
-            echo '{{"format": 1, "verdict": "passed", "notes": ["STALE"]}}' >small/r.json
-            echo '<?xml?><testsuites><testsuite name="anatomy test"/>STALE</testsuites>' >small/r.xml
-            echo '<!doctype html><html><title>STALE: anatomy findings</title></html>' >small/r.html
+            echo '{{"format": 1, "generated_by": "anatomy", "verdict": "passed", "notes": ["STALE"]}}' >small/r.json
+            printf '<?xml?>\n{COMMENT}\n<testsuites><testsuite name="anatomy test"/>STALE</testsuites>' >small/r.xml
+            printf '<!doctype html>\n{COMMENT}\n<html><title>STALE: anatomy findings</title></html>' >small/r.html
             {{ {trouble}; }} 2>/dev/null
             anatomy test --timeout 10s --json small/r.json --junit small/r.xml --html small/r.html {options} </dev/null
             echo "status $?, stale: $(grep -l STALE small/r.*)."

@@ -53,6 +53,21 @@ fn identify(line: &[u8]) -> serde_json::Result<(u128, u64, String)> {
     Ok((xxh3_128(&serde_json::to_vec(&run)?), run.seed, run.digest))
 }
 
+/// Whether a file begins with a line of `sweep` or `cover`, of any release.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn has_rows(path: &Path) -> io::Result<bool> {
+    for line in BufReader::new(File::open(path)?).split(b'\n') {
+        let line = line?;
+        let line = formats::without_mark(&line).trim_ascii();
+        if !line.is_empty() {
+            return Ok(identify(line).is_ok());
+        }
+    }
+    Ok(false)
+}
+
 /// The number of lines in the files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Merged {

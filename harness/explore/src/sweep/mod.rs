@@ -13,7 +13,7 @@ mod resume;
 
 pub use line::{RunKey, SweepLine};
 pub use map::{Axis, Cell, Recovery, RecoveryMap};
-pub use merge::{MergeError, Merged, merge};
+pub use merge::{MergeError, Merged, has_rows, merge};
 pub use range::{CELLS_MAX, NumberRange, cells};
 pub(crate) use resume::lines;
 pub use resume::{Lines, ResumeError, open, read};

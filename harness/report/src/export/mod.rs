@@ -17,7 +17,7 @@ mod tracks;
 
 pub use chrome::trace as chrome;
 pub use journal::{experiment, journal};
-pub use perfetto::trace as perfetto;
+pub use perfetto::{mark as perfetto_mark, trace as perfetto};
 pub use probe::Period;
 
 use harness_scenario::outcome::Event;

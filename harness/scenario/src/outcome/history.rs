@@ -181,6 +181,19 @@ impl History {
     /// # Errors
     /// That of `out`.
     pub fn write_json(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write(out, "")
+    }
+
+    /// As [`History::write_json`], with the [`mark`](crate::mark) in the first operation.
+    ///
+    /// # Errors
+    /// `out` cannot be written.
+    pub fn export(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write(out, &format!("{},", crate::mark::MEMBER))
+    }
+
+    /// `first_members` begins the first operation.
+    fn write(&self, out: &mut dyn Write, first_members: &str) -> io::Result<()> {
         let mut out = io::BufWriter::new(out);
         out.write_all(b"[")?;
         for (index, (operation, is_end)) in self.lines.iter().enumerate() {
@@ -189,10 +202,13 @@ impl History {
                 Some(End { kind, value, extra, at }) => (kind.name(), value, extra, at.nanos),
                 None => ("invoke", operation.value, operation.extra, operation.called.nanos),
             };
-            out.write_all(if index == 0 { b"\n" } else { b",\n" })?;
+            match index {
+                0 => write!(out, "\n{{{first_members}")?,
+                _ => out.write_all(b",\n{")?,
+            }
             write!(
                 out,
-                r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","f":"#
+                r#""index":{index},"time":{time},"process":{process},"type":"{kind}","f":"#
             )?;
             serde_json::to_writer(&mut out, self.text(operation.f))?;
             match self.text(operation.key) {

@@ -1,6 +1,7 @@
 //! Writes JUnit XML, for `test` and `interactions`.
 
 use harness_scenario::escape;
+use harness_scenario::mark::COMMENT;
 
 /// The number of bytes at each end of a text that a case keeps. GitLab reads no file above 30 MB.
 const TEXT_END_MAX: usize = 64 << 10;
@@ -30,6 +31,7 @@ pub fn suite(name: &str, cases: &[Case], seconds: f64) -> String {
     });
     format!(
         r#"<?xml version="1.0" encoding="UTF-8"?>
+{COMMENT}
 <testsuites {totals} time="{seconds:.3}">
   {tag} {totals} skipped="{skipped}" time="{seconds:.3}">
 {}  </testsuite>

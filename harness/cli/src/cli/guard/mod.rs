@@ -1,21 +1,23 @@
 //! Keeps output options from replacing the user's files. It runs before a command does any work.
 //!
-//! An output may not be an input of its command, under any name, nor any other source or
-//! configuration file. Everything else can be replaced, including earlier results.
-//! Two outputs may not share a file.
+//! An output replaces only an empty file, or one with our [`mark`]. It may not be an input of its
+//! command, under any name, and two outputs may not share a file.
 //!
-//! * `commands`: the inputs and outputs of each command
-//! * `content`: recognises a user's file
+//! `commands` lists the inputs and outputs of each command.
 
 mod commands;
-mod content;
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
+use harness_explore::sweep;
+use harness_report::export::perfetto_mark;
+use harness_scenario::mark;
+
 use super::error::CliError;
 use super::request;
-pub use content::is_result;
 
 /// The files that a command reads and writes.
 #[derive(Default)]
@@ -48,7 +50,9 @@ impl Files<'_> {
             if !output.accumulates && self.is_input(output.path) {
                 return Err(refusal(output.option, output.path, "an input of this command"));
             }
-            check_content(output.option, output.path)?;
+            // The rows of releases before 0.7.0 have no mark, and their sweeps still resume.
+            let has_rows = |path: &Path| Ok(output.accumulates && sweep::has_rows(path)?);
+            check_owner(output.option, output.path, has_rows)?;
         }
         for (n, Output { option, path, .. }) in self.outputs.iter().enumerate() {
             if let Some(other) = self.find_other_writer(path, &self.outputs[..n]) {
@@ -83,13 +87,33 @@ impl Files<'_> {
     }
 }
 
-/// Fails if `path` is a source or configuration file.
-pub fn check_content(option: &str, path: &Path) -> Result<(), CliError> {
+/// Fails if a write to `path` would discard something that anatomy did not write. `is_ours` decides
+/// for a file without the mark.
+pub fn check_owner(
+    option: &str,
+    path: &Path,
+    is_ours: impl FnOnce(&Path) -> io::Result<bool>,
+) -> Result<(), CliError> {
     if !is_replaced(path) {
         return Ok(());
     }
-    let found = content::recognise(path).map_err(|it| request::unwritable(option, path, &it))?;
-    found.map_or(Ok(()), |what| Err(refusal(option, path, &what)))
+    let unreadable = |error| request::unwritable(option, path, &error);
+    if is_empty_or_marked(path).map_err(unreadable)? || is_ours(path).map_err(unreadable)? {
+        return Ok(());
+    }
+    Err(CliError::Usage(format!(
+        "{option} {}: refusing to overwrite a file that anatomy 0.7.0 or later did not write; delete it, \
+         or give {option} another path",
+        path.display()
+    )))
+}
+
+fn is_empty_or_marked(path: &Path) -> io::Result<bool> {
+    let mut head = Vec::new();
+    File::open(path)?.take(mark::HEAD_BYTES).read_to_end(&mut head)?;
+    // An empty JSON list, such as a history without operations, has no place for the mark.
+    let is_empty = matches!(&head[..], b"" | b"\n" | b"[]\n" | b"[\n]\n");
+    Ok(is_empty || mark::is_in(&head) || head.starts_with(&perfetto_mark()))
 }
 
 fn refusal(option: &str, path: &Path, what: &str) -> CliError {
@@ -146,7 +170,7 @@ fn is_same_file(one: &Path, other: &Path) -> bool {
 }
 
 /// Whether `path` is the scenario, one of its `[[file]]`s, or named by one of its commands.
-/// Includes and manifests are recognised by their content.
+/// Includes and manifests need no test, because they have no mark.
 fn is_used_by_scenario(name: &str, path: &Path) -> bool {
     // A pipe can be read only once, and a built-in scenario uses no files.
     if !Path::new(name).is_file() || harness_scenario::BUILT_IN.iter().any(|it| it.0 == name) {

@@ -42,7 +42,7 @@ pub fn run(args: &CoverArgs, engine: &Engine) -> Result<u8, CliError> {
     let scenario = request::scenario(&args.scenario)?;
     let seed = args.seed.unwrap_or(scenario.seed);
     if let Some(path) = &args.out {
-        analysis::check_replaceable("--out", formats::ROW, path)?;
+        analysis::check_format("--out", formats::ROW, path)?;
     }
     args.analysis.json.check(formats::ROW)?;
     let factors = levels(&scenario);

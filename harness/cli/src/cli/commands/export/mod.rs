@@ -6,10 +6,11 @@ use std::path::Path;
 
 use crate::cli::engine::Runner;
 use crate::cli::error::CliError;
-use crate::cli::{recorded_run, request};
+use crate::cli::{analysis, recorded_run, request};
 use args::ExportCommand::{Ctk, CtkExperiment, Trace};
 use args::{ExportArgs, ExportCommand};
 use harness_report::export::{self, Run};
+use harness_scenario::mark;
 
 /// Runs a scenario and writes it in the format of another tool.
 pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
@@ -22,9 +23,13 @@ pub fn export(command: &ExportCommand, runner: Runner) -> Result<u8, CliError> {
     let shown = Run { scenario: &run.scenario, outcome: &run.outcome, events: &run.events };
     let bytes = match format {
         Format::Perfetto => export::perfetto(&shown),
-        Format::Chrome => export::chrome(&shown).to_string().into_bytes(),
-        Format::Journal => format!("{:#}\n", export::journal(&shown)).into_bytes(),
-        Format::Experiment => format!("{:#}\n", export::experiment(&shown)).into_bytes(),
+        Format::Chrome => {
+            serde_json::to_vec(&mark::json(&export::chrome(&shown))).expect("all keys are strings")
+        }
+        Format::Journal => analysis::json(&mark::json(&export::journal(&shown)))?.into_bytes(),
+        Format::Experiment => {
+            analysis::json(&mark::json(&export::experiment(&shown)))?.into_bytes()
+        }
     };
     let file = recorded_run::write("--out", &args.out, &bytes);
     recorded_run::print_summary(&run, file.as_slice(), &args.json)?;

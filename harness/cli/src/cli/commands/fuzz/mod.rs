@@ -48,7 +48,9 @@ pub fn run(args: &FuzzArgs, execute: &Execute<'_>) -> Result<u8, CliError> {
         folder.push("lasting");
     }
     let file = format!("{}.json", scenario.name);
-    analysis::check_replaceable("--cache", formats::FUZZ_RESULT, &folder.join(&file))?;
+    analysis::check_cached(formats::FUZZ_RESULT, &folder.join(&file), |result| {
+        result[0]["seed"].is_u64() && result[0]["drawn"].is_u64()
+    })?;
     args.analysis.json.check(formats::FUZZ_RESULT)?;
     // A directory that the user names can contain other files.
     if args.analysis.cache.is_none() {

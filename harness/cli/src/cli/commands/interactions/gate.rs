@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use harness_explore::interactions::{Earlier, Interactions, Stage, Status};
 use harness_report::interactions as render;
 use harness_report::terminal::counted;
-use harness_scenario::Source;
+use harness_scenario::{Source, mark};
 
 use super::args::InteractionsArgs;
 use crate::cli::commands::junit::{self, Case, xml};
@@ -140,6 +140,7 @@ pub fn invalidate_reports(args: &InteractionsArgs, reason: &str) {
         output::save("--junit", path, junit::suite(SUITE, &[case], 0.0).as_bytes());
     }
     if let Some(path) = args.markdown.as_deref().filter(is_file) {
-        output::save("--markdown", path, render::comparison::unfinished(reason).as_bytes());
+        let page = mark::markdown(&render::comparison::unfinished(reason));
+        output::save("--markdown", path, page.as_bytes());
     }
 }

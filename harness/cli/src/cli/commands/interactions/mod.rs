@@ -61,7 +61,7 @@ fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u
     }
 
     let directory = analysis::folder(&args.analysis).join("interactions").join(&scenario.name);
-    analysis::check_replaceable("--cache", INTERACTIONS, &directory.join(RESULT))?;
+    analysis::check_cached(INTERACTIONS, &directory.join(RESULT), analysis::names_scenario)?;
     args.analysis.json.check(INTERACTIONS)?;
     for (option, path) in
         [("--junit", &args.junit), ("--html", &args.html), ("--markdown", &args.markdown)]

@@ -5,7 +5,7 @@ use harness_explore::interactions::comparison::{Comparison, Verdict};
 use harness_explore::interactions::{Options, SearchError};
 use harness_explore::saved_scenario;
 use harness_report::interactions::comparison as render;
-use harness_scenario::escape;
+use harness_scenario::{escape, mark};
 
 use super::args::InteractionsArgs;
 use super::gate::SUITE;
@@ -35,7 +35,7 @@ pub fn publish(
         output::save("--junit", path, junit(&comparison, seconds).as_bytes());
     }
     if let Some(path) = &args.markdown {
-        output::save("--markdown", path, render::markdown(&comparison).as_bytes());
+        output::save("--markdown", path, mark::markdown(&render::markdown(&comparison)).as_bytes());
     }
     let json = analysis::json(&INTERACTIONS.stamp(&comparison))?;
     args.analysis.json.print(&json, || render::terminal(&comparison));

@@ -51,7 +51,7 @@ pub fn report(args: &ReportArgs, runner: Runner) -> Result<u8, CliError> {
         files.extend(recorded_run::write("--picture", path, picture.as_bytes()));
     }
     if let Some(path) = &args.markdown {
-        let markdown = report.markdown(&maps);
+        let markdown = harness_scenario::mark::markdown(&report.markdown(&maps));
         files.extend(recorded_run::write("--markdown", path, markdown.as_bytes()));
     }
     recorded_run::print_summary(&run, &files, &args.json)?;

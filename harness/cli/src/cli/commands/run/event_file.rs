@@ -3,11 +3,12 @@
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness_env::Lock;
 use harness_env::real::Replacement;
 use harness_scenario::outcome::Event;
-use harness_scenario::{Calendar, EventSink};
+use harness_scenario::{Calendar, EventSink, mark};
 use harness_sim::fork;
 
 use crate::cli::error::CliError;
@@ -41,11 +42,16 @@ impl EventFile {
 
     pub fn sink(&self, calendar: Calendar) -> EventSink {
         let state = Arc::clone(&self.state);
+        let is_first = AtomicBool::new(true);
         Arc::new(move |event| {
             let mut state = state.lock();
             let Some(Ok(file)) = &mut *state else { return };
             let line = EventLine { time: calendar.stamp(event.at), event };
-            let line = serde_json::to_string(&line).map_err(io::Error::other);
+            let line = match is_first.swap(false, Ordering::Relaxed) {
+                true => serde_json::to_string(&mark::json(&line)),
+                false => serde_json::to_string(&line),
+            };
+            let line = line.map_err(io::Error::other);
             if let Err(error) = line.and_then(|line| writeln!(file, "{line}")) {
                 *state = Some(Err(error));
             }

@@ -85,9 +85,8 @@ pub fn run(
         outcome.judge_gaps(|kind| kind == GapKind::Unsupported);
     }
     if let Some((path, programs)) = args.history.as_ref().zip(outcome.real_programs.as_ref()) {
-        let write = |mut file: Replacement| {
-            programs.history.write_json(&mut file).and_then(|()| file.finish())
-        };
+        let write =
+            |mut file: Replacement| programs.history.export(&mut file).and_then(|()| file.finish());
         let written = Replacement::new(path).and_then(write);
         output::defer(written.map_err(|error| request::unwritable("--history", path, &error)));
     }
