@@ -134,19 +134,16 @@ impl Container {
     }
 
     /// Returns the name of the process that holds the address and the sockets of its pod.
-    #[doc(hidden)]
     pub fn pod_process(&self) -> String {
         Pod::process_name(&self.pod.config)
     }
 
     /// Returns the address of its pod.
-    #[doc(hidden)]
     pub fn address(&self) -> std::net::IpAddr {
         self.pod.config.ip
     }
 
     /// Returns the host name of its pod.
-    #[doc(hidden)]
     pub fn hostname(&self) -> &str {
         &self.pod.config.hostname
     }
@@ -213,7 +210,6 @@ impl Container {
     ///
     /// # Errors
     /// Why the command does not start.
-    #[doc(hidden)]
     pub async fn exec_forwarded(
         self: Arc<Self>,
         words: Vec<String>,

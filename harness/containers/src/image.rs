@@ -1,7 +1,7 @@
 //! What runs for an image, and the names that select one.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -79,10 +79,10 @@ impl Image {
         let directory = std::path::absolute(Path::new(".").join(directory));
         let directory = directory.map_err(|error| format!("the working directory: {error}"))?;
         let (first, rest) = command.split_first().ok_or("the command is empty")?;
-        let (path, is_path) = (directory.join(first), first.as_encoded_bytes().contains(&b'/'));
-        let mut image = match Archive::at(&path).filter(|it| is_path || it.path.is_file()) {
+        let path = directory.join(first);
+        let mut image = match find_archive(first, &directory) {
             Some(archive) => Image::of_archive(&archive, rest)?,
-            None if is_path && path.is_dir() => Image::of_folder(&path, rest)?,
+            None if is_path(first) && path.is_dir() => Image::of_folder(&path, rest)?,
             None => Image::of_machine(command, directory, overrides)?,
         };
         image.overrides = overrides.to_vec();
@@ -92,6 +92,15 @@ impl Image {
         Ok(image)
     }
 
+    /// Returns the files whose content identifies the saved image that a command begins with, if it does.
+    pub fn archive_files(command: &[OsString], directory: &Path) -> Vec<PathBuf> {
+        let archive = command.first().and_then(|first| find_archive(first, directory));
+        let Some(Archive { path, .. }) = archive else { return Vec::new() };
+        // In a directory, one of these has the digests of all other files.
+        let candidates = [path.join("index.json"), path.join("manifest.json"), path];
+        candidates.into_iter().filter(|file| file.is_file()).collect()
+    }
+
     /// Sets the CPU time that a program may use without waiting.
     #[must_use]
     pub fn busy_limit(self, busy_limit: Option<Duration>) -> Self {
@@ -99,7 +108,6 @@ impl Image {
     }
 
     /// Gives its programs [`Launch::count_readings`].
-    #[doc(hidden)]
     #[must_use]
     pub fn count_readings(self) -> Self {
         Image { counts_readings: true, ..self }
@@ -209,6 +217,15 @@ impl Image {
         let base = base.map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
         Ok(Image { entry_point: entry_point.to_vec(), ..Image::with_base(base) })
     }
+}
+
+fn is_path(word: &OsStr) -> bool {
+    word.as_encoded_bytes().contains(&b'/')
+}
+
+/// A plain name is a program on the `PATH` even if a directory has the same name.
+fn find_archive(word: &OsStr, directory: &Path) -> Option<Archive> {
+    Archive::at(&directory.join(word)).filter(|archive| is_path(word) || archive.path.is_file())
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! A container runtime for the kubelet of `mini-apiserver`: it starts unchanged programs as the containers of
-//! simulated nodes.
+//! Internal to anatomy: a container runtime for the kubelet of `mini-apiserver`, which starts unchanged programs as the
+//! containers of simulated nodes.
 //!
 //! A pod is a simulated process that holds its address (`pod`). Each `container` is another one, which owns a child
 //! of `harness-vtime`, so a fault that kills or pauses it, or strikes its node, does the same to the program. The
@@ -10,7 +10,6 @@
 mod archive;
 mod assertions;
 mod container;
-#[doc(hidden)]
 pub mod control_plane;
 mod engine;
 mod exec;
@@ -24,13 +23,10 @@ mod signal;
 mod users;
 mod volumes;
 
-#[doc(hidden)]
 pub use assertions::{Assertion, Assertions, Failure};
 pub use container::{Container, Notice};
 pub use image::{Image, Selector};
-#[doc(hidden)]
 pub use mini_apiserver::cluster::api_certificate;
 pub use runtime::Runtime;
-#[doc(hidden)]
 pub use services::Passage;
-pub use shared::{NOT_EXACT, not_exact};
+pub use shared::not_exact;

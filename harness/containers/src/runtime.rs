@@ -75,7 +75,6 @@ impl Runtime {
     }
 
     /// Lets `router` decide on the connections from the address of a pod to another pod. Only the first router counts.
-    #[doc(hidden)]
     pub fn route_with(
         &self,
         router: impl Fn(Ipv4Addr, SocketAddr) -> Option<Passage> + Send + Sync + 'static,
@@ -89,7 +88,6 @@ impl Runtime {
     }
 
     /// Calls `handler` for each container that has started. Only the first handler counts.
-    #[doc(hidden)]
     pub fn on_start(&self, handler: impl Fn(&Container) + Send + Sync + 'static) {
         self.registry.on_start.get_or_init(|| Box::new(handler));
     }
@@ -121,14 +119,12 @@ impl Runtime {
     }
 
     /// Returns the containers that run.
-    #[doc(hidden)]
     pub fn all_running(&self) -> Vec<Arc<Container>> {
         let state = self.registry.state.lock();
         state.runs.values().flatten().filter(|it| it.process().is_alive()).cloned().collect()
     }
 
     /// Returns the directories that hold volumes, each under a relative path that a user recognises.
-    #[doc(hidden)]
     pub fn volumes(&self) -> BTreeMap<String, PathBuf> {
         let state = self.registry.state.lock();
         let pods = state.runs.values().flatten().map(|container| {
@@ -149,7 +145,6 @@ impl Runtime {
     }
 
     /// Returns the assertions that the programs have reported so far.
-    #[doc(hidden)]
     pub fn assertions(&self) -> crate::Assertions {
         self.shared.assertions.lock().clone()
     }
@@ -165,7 +160,6 @@ impl Runtime {
     }
 
     /// Returns a selector that no container has met so far.
-    #[doc(hidden)]
     pub fn find_unused(&self) -> Option<&Selector> {
         self.selectors().find(|it| !self.requested_images().iter().any(|image| it.matches(image)))
     }

@@ -24,7 +24,6 @@ const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const NAME_SERVER: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::new(10, 96, 0, 10), 53));
 
 /// The way of a connection to a pod, in a cluster whose pods without a program serve requests too.
-#[doc(hidden)]
 pub struct Passage {
     /// The address that it reaches.
     pub address: SocketAddr,

@@ -64,12 +64,7 @@ impl Shared {
     }
 }
 
-/// The warning for a run in which a spinning thread was preempted.
-pub const NOT_EXACT: &str = "a program has computed for long without waiting, so real time has decided when its other \
-                         threads ran, and two runs can differ";
-
 /// Returns the warning for a [doubt](Host::doubt).
-#[doc(hidden)]
 pub fn not_exact(reason: &str) -> String {
     format!("a program {reason}, and two runs can differ")
 }

@@ -25,7 +25,6 @@ use crate::scheduler::Preview;
 const IDLE: Duration = Duration::from_secs(24 * 3600);
 
 /// The part of a simulation that surrounds a program: it takes the output, and gives the input.
-#[doc(hidden)]
 pub trait Host: Send {
     /// Takes an action of the program.
     fn take(&mut self, event: Event) -> impl Future<Output = ()> + Send;
@@ -55,7 +54,6 @@ impl Launch {
     ///
     /// # Errors
     /// As [`Launch::spawn`].
-    #[doc(hidden)]
     pub async fn spawn_in(self, world: World) -> Result<Child, Error> {
         let (sender, spawned) = oneshot::channel();
         world.spawn(async move { drop(sender.send(self.spawn())) });
@@ -68,7 +66,6 @@ impl Child {
     ///
     /// # Errors
     /// The program cannot go on in virtual time. The host has got what it wrote before.
-    #[doc(hidden)]
     pub async fn drive(
         &mut self,
         world: World,

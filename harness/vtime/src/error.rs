@@ -5,7 +5,6 @@ use std::time::Duration;
 
 /// The reason why a program cannot start or go on. It prints one sentence.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The kernel lacks a feature or withholds a permission.
     #[error(
@@ -45,17 +44,6 @@ pub enum Error {
         program: String,
         /// What it does.
         action: String,
-    },
-    /// The program waits for the clock in a loop. No call returns this, because time passes for such a loop.
-    #[error(
-        "`{program}` spins on the clock: it has read the time {reads} times without waiting, and virtual \
-         time passes only while every thread waits"
-    )]
-    Spin {
-        /// The name of the process.
-        program: String,
-        /// The number of readings in a row.
-        reads: u32,
     },
     /// The program does not come to rest.
     #[error(

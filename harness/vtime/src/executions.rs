@@ -15,7 +15,6 @@ use crate::task::Task;
 static OBSERVER: OnceLock<fn(&Execution)> = OnceLock::new();
 
 /// A binary or a script that a process has just executed.
-#[non_exhaustive]
 pub struct Execution<'a> {
     /// The path that the process sees.
     pub path: &'a Path,
@@ -53,7 +52,7 @@ pub(crate) fn report(process: &Process, task: &Task) {
 }
 
 /// Returns the path that was passed to `exec`, as an absolute one.
-fn executed_path(process: &Process, task: &Task) -> Option<PathBuf> {
+pub(crate) fn executed_path(process: &Process, task: &Task) -> Option<PathBuf> {
     let given = process.read_path(process.auxiliary(libc::AT_EXECFN)?).ok()?;
     Some(task.absolute(libc::AT_FDCWD, &given)?.components().collect())
 }

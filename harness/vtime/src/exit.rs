@@ -7,7 +7,6 @@ const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE
                      TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
 
 /// Returns the name of a standard signal, without `SIG`.
-#[doc(hidden)]
 pub fn signal_name(number: i32) -> Option<&'static str> {
     NAMES.split(' ').nth(usize::try_from(number).ok()?.checked_sub(1)?)
 }

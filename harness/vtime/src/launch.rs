@@ -1,7 +1,7 @@
 //! The preparation of a program: its command, environment, files and ports.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{CStr, CString, OsStr, OsString};
+use std::collections::BTreeMap;
+use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, SocketAddrV4};
@@ -16,29 +16,26 @@ use tempfile::TempDir;
 
 use crate::calls;
 use crate::child::{BUFFER_SIZE, Child, Life};
-use crate::container::{Groups, Interior, Root, Shared, Site, mount_failure};
+use crate::container::{Groups, Interior, Root, Sandbox, Shared, Site, mount_failure};
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
-use crate::kernel::{self, Namespaces, Plan, Spawned, Stage};
+use crate::kernel::{self, Plan, Spawned, Stage};
 use crate::loopback::Loopback;
 use crate::output::{self, Forward, Forwarding, Output};
 use crate::points::Points;
 use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings};
 use crate::vdso::Patch;
 
-/// The private folder in namespaces. It hides the sockets of the machine's services, and `/var/run` leads to it.
-const PRIVATE: &CStr = c"/run";
-/// The folders and files that every program has in its private folder.
+/// The `TMPDIR` of a program, in its private folder.
 const TEMPORARY: &str = "tmp";
-const HOSTS: &str = "hosts";
 const BUSY_LIMIT: Duration = Duration::from_secs(30);
 
 /// How a program is separated from the machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// It has its own network, process numbers, host name and `/run`.
+    /// It has its own network, process numbers, host name and `/run`, and its writes stay in memory.
     Namespaces,
-    /// It shares them, so it can reach the real network, and its ports can be in use.
+    /// It shares them, so it can reach the real network and change real files, and its ports can be in use.
     None {
         /// A sentence on why, with the remedy.
         reason: String,
@@ -62,6 +59,8 @@ pub struct Launch {
     ports: BTreeMap<u16, Option<OwnedFd>>,
     /// Its container, and its path in there.
     site: Option<(Site, PathBuf)>,
+    /// Its files, if it has namespaces and is given no container.
+    sandbox: Sandbox,
     address: Option<IpAddr>,
     streams: Option<[OwnedFd; 3]>,
     input: Input,
@@ -106,6 +105,7 @@ impl Launch {
             files: BTreeMap::new(),
             ports: BTreeMap::new(),
             site: None,
+            sandbox: Sandbox::default(),
             address: None,
             streams: None,
             input: Input::Empty,
@@ -149,12 +149,17 @@ impl Launch {
     /// Makes the program a container with this file system, user and group. It has none of
     /// the files of [`Launch::file`]. `program` is the path of its first word in the container.
     pub fn root(&mut self, root: Arc<Root>, ids: [u32; 2], program: PathBuf) -> &mut Self {
-        self.site = Some((Site::New(root, ids), program));
+        self.site = Some((Site::New(root, Some(ids)), program));
+        self
+    }
+
+    /// Lets a program without a [root](Launch::root) find what earlier ones have written in this sandbox.
+    pub fn sandbox(&mut self, sandbox: Sandbox) -> &mut Self {
+        self.sandbox = sandbox;
         self
     }
 
     /// Sets the further groups of that container.
-    #[doc(hidden)]
     pub fn groups(&mut self, groups: Groups) -> &mut Self {
         self.groups = groups;
         self
@@ -173,42 +178,36 @@ impl Launch {
     }
 
     /// Lets a read of standard input wait forever.
-    #[doc(hidden)]
     pub fn open_input(&mut self) -> &mut Self {
         self.input = Input::Endless;
         self
     }
 
     /// Makes a new terminal its controlling terminal and its three streams.
-    #[doc(hidden)]
     pub fn terminal(&mut self) -> &mut Self {
         self.input = Input::Terminal;
         self
     }
 
     /// Sets a hint that is appended to the cause if [`Launch::spawn`] is denied access to a file.
-    #[doc(hidden)]
     pub fn permission_hint(&mut self, hint: &'static str) -> &mut Self {
         self.permission_hint = Some(hint);
         self
     }
 
     /// Names the program in the [`Excerpt`](crate::Excerpt)s of its output.
-    #[doc(hidden)]
     pub fn label(&mut self, label: String) -> &mut Self {
         self.label = Some(label);
         self
     }
 
     /// Streams all output to `receiver`, instead of returning it in a [`Rest`](crate::Rest).
-    #[doc(hidden)]
     pub fn forward_output(&mut self, receiver: Forward) -> &mut Self {
         self.forward = Some(receiver);
         self
     }
 
     /// Gives each [`Rest`](crate::Rest) the unchanged bytes of the output, besides its lines.
-    #[doc(hidden)]
     pub fn keep_output(&mut self) -> &mut Self {
         self.keeps_output = true;
         self
@@ -240,7 +239,6 @@ impl Launch {
 
     /// Lets each reading of the wall clock by a Go program be a nanosecond later than the one before, although no time
     /// passes. client-go names an Event by its nanosecond.
-    #[doc(hidden)]
     pub fn count_readings(&mut self) -> &mut Self {
         self.counts_readings = true;
         self
@@ -273,7 +271,6 @@ impl Launch {
     }
 
     /// Undoes [`Launch::own_address`], for a program that joins no interface.
-    #[doc(hidden)]
     pub fn offline(&mut self) -> &mut Self {
         self.has_own_address = false;
         self
@@ -361,12 +358,15 @@ impl Launch {
         let (forwarding, error_writer) = forwarding.to("create a pipe")?.unzip();
         let error_writer = error_writer.as_ref().unwrap_or(&writer);
         let null = File::open("/dev/null").to("open /dev/null")?;
-        let hosts = format!("127.0.0.1 localhost {}\n::1 ip6-localhost\n", self.hostname);
-        self.file(HOSTS, hosts);
+        if self.site.is_none() {
+            self.prepare_files()?;
+        }
         let variables = self.environment.iter().map(|(name, value)| {
             self.c_string([name.as_os_str(), value.as_os_str()].join(OsStr::new("=")))
         });
-        let site = self.site.as_ref().map(|(site, _)| site.plan(&self.hostname, self.address));
+        let ports = Vec::from_iter(self.ports.keys().copied());
+        let site =
+            self.site.as_ref().map(|(site, _)| site.plan(&self.hostname, self.address, ports));
         let (container, mounted) = site.transpose()?.unzip();
         let own_streams = self.streams.as_ref().map(|it| it.each_ref().map(AsFd::as_fd));
         let input = self.site.as_ref().and_then(|(site, _)| site.empty_input());
@@ -385,7 +385,6 @@ impl Launch {
                 has_disk: self.disk.is_some(),
                 has_points: !self.points.patterns.is_empty(),
             }),
-            namespaces: if container.is_some() { None } else { self.prepare_files()? },
             container,
         };
         let spawned = kernel::spawn(&plan).map_err(|(stage, error)| (stage, self.add_hint(error)));
@@ -443,31 +442,38 @@ impl Launch {
     }
 
     fn private(&self) -> &Path {
-        let in_namespaces = Path::new(OsStr::from_bytes(PRIVATE.to_bytes()));
-        self.shared.as_ref().map_or(in_namespaces, TempDir::path)
+        self.shared.as_ref().map_or(Path::new(Sandbox::PRIVATE), TempDir::path)
     }
 
-    /// Writes the files, or returns the namespaces that will have them.
-    fn prepare_files(&self) -> Result<Option<Namespaces>, Error> {
-        let (private, temporary) = (self.private(), self.temporary_folder());
-        let parents = self.files.keys().flat_map(|path| path.ancestors().skip(1));
-        let inner = parents.filter(|folder| folder.starts_with(private) && *folder != private);
-        let folders: BTreeSet<&Path> = inner.chain([&*temporary]).collect();
+    /// Writes the program's files. With namespaces, its sandbox becomes its container.
+    fn prepare_files(&mut self) -> Result<(), Error> {
+        let temporary = self.temporary_folder();
         if self.shared.is_some() {
-            let write = |(path, content)| fs::write(path, content);
-            let created = folders.into_iter().try_for_each(fs::create_dir);
-            let written = created.and_then(|()| self.files.iter().try_for_each(write));
-            return written.map(|()| None).to("write the program's files");
+            fs::create_dir(temporary).to("write the program's files")?;
+            for (path, content) in &self.files {
+                let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+                created.and_then(|()| fs::write(path, content)).to("write the program's files")?;
+            }
+            return Ok(());
         }
-        let file = |(path, content): (_, &Vec<u8>)| Ok((self.c_string(path)?, content.clone()));
-        Ok(Some(Namespaces {
-            hostname: self.hostname.clone(),
-            private: PRIVATE,
-            folders: folders.into_iter().map(|it| self.c_string(it)).collect::<Result<_, _>>()?,
-            files: self.files.iter().map(file).collect::<Result<_, Error>>()?,
-            hosts: self.c_string(private.join(HOSTS))?,
-            ports: self.ports.keys().copied().collect(),
-        }))
+        let program = self.find_program()?;
+        let directory = Path::new(".").join(self.directory.take().unwrap_or_default());
+        let directory = directory.canonicalize().to("change to the program's working directory")?;
+        let root = self.sandbox.root(&self.hostname)?;
+        root.fill_private(&temporary, &self.files).to("write the program's files")?;
+        for path in [directory.clone(), directory.join(&program)] {
+            if root.find(&path).is_none() {
+                return Err(self.cannot_start(format!(
+                    "{} is hidden, because a program has its own /dev and /run; move it elsewhere",
+                    path.display()
+                )));
+            }
+        }
+        // The overlay could not copy a parent that belongs to another user. Without a layer, the directory is read-only.
+        _ = root.create_folder(&directory);
+        self.directory = Some(directory);
+        self.site = Some((Site::New(root, None), program));
+        Ok(())
     }
 
     fn c_string(&self, text: impl AsRef<OsStr>) -> Result<CString, Error> {

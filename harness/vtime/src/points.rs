@@ -17,7 +17,7 @@ pub struct Points {
 
 impl Points {
     /// The longest pause: the time slice of Go's scheduler.
-    pub const PAUSE_MAX: Duration = Duration::from_millis(10);
+    pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(10);
 
     /// Returns the points of these functions.
     pub fn new(patterns: Vec<String>, chance: f64) -> Self {

@@ -1,8 +1,11 @@
 //! Finds out what the kernel allows, before any program depends on it.
 
+use std::sync::Arc;
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::error::Error;
+use crate::container::{Base, Root, Store};
+use crate::error::{Context, Error};
 use crate::launch::{Isolation, Launch};
 
 /// Each thread and each connection of a program takes a descriptor, so the usual 1024 are too few for many jobs.
@@ -27,5 +30,12 @@ pub fn probe() -> Result<Isolation, Error> {
 
 /// Starts our own program, the only one that surely exists. It is killed before its `main` begins.
 fn attempt(isolation: &Isolation) -> Result<(), Error> {
-    Launch::new(["/proc/self/exe"], isolation)?.spawn()?.scheduler.probe()
+    const PROGRAM: &str = "/proc/self/exe";
+    let mut launch = Launch::new([PROGRAM], isolation)?;
+    if *isolation == Isolation::Namespaces {
+        let store = Arc::new(Store::separate()?);
+        let root = Base::showing(|_| false).and_then(|base| Root::new(store, "root", &base));
+        launch.root(Arc::new(root.to("create a file system")?), [0, 0], PROGRAM.into());
+    }
+    launch.spawn()?.scheduler.probe()
 }

@@ -14,12 +14,16 @@ const WAITS_MAX: usize = 10_000;
 /// A program of the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Component {
+    /// kube-apiserver.
     Apiserver,
+    /// kube-controller-manager.
     ControllerManager,
+    /// kube-scheduler.
     Scheduler,
 }
 
 impl Component {
+    /// In the order in which a cluster starts them.
     pub const ALL: [Component; 3] =
         [Component::Apiserver, Component::ControllerManager, Component::Scheduler];
 
@@ -36,7 +40,9 @@ impl Component {
 /// A program of a release that can run here.
 #[derive(Clone, Debug)]
 pub struct Binary {
+    /// Which of the three it is.
     pub component: Component,
+    /// Its file on this machine.
     pub path: PathBuf,
     /// The user's flags. They follow ours, and so replace them.
     pub flags: Vec<String>,
@@ -103,7 +109,7 @@ impl Binary {
 /// Returns the last line of `--version`. Virtual time keeps any other program from hanging or reaching the network.
 fn ask_for_release(path: &Path) -> Result<String, harness_vtime::Error> {
     let mut launch = Launch::new([path.as_os_str(), "--version".as_ref()], &Isolation::Namespaces)?;
-    launch.env_clear();
+    launch.env_clear().directory("/");
     let (mut child, mut now, mut last) = (launch.spawn()?, Duration::ZERO, String::new());
     for _ in 0..WAITS_MAX {
         let rest = child.advance(Clock { elapsed: now, wall: now })?;

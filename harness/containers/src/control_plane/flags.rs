@@ -9,6 +9,7 @@ use super::{Component, FRONT, Plane, SECURE_PORT, SERVER_NAME};
 /// The settings of an apiserver.
 #[derive(Clone, Debug)]
 pub struct Server {
+    /// The client addresses of its etcd members.
     pub etcd: Vec<SocketAddr>,
     /// The port of its front.
     pub plain_port: u16,
@@ -102,6 +103,10 @@ impl Plane {
             vec![("kubeconfig", kubeconfig.to_string()), ("ca.crt", self.authority.clone())];
         let mut flags = client_flags(client.is_elected);
         flags.push("--kubeconfig=/run/kubeconfig".to_owned());
+        if component == Component::ControllerManager {
+            // It creates this directory. By default, the machine's files and user would decide whether it can.
+            flags.push("--flex-volume-plugin-dir=/run/flexvolume".to_owned());
+        }
         let mut add = |flag: &str, name: &'static str, content: &str| {
             flags.push(format!("--{flag}=/run/{name}"));
             files.push((name, content.to_owned()));

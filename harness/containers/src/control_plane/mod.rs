@@ -31,6 +31,7 @@ const FRONT: &str = "front";
 
 /// What the real programs of one run share.
 pub struct Plane {
+    /// The run.
     pub world: World,
     network: Network,
     authority: String,
@@ -43,7 +44,9 @@ pub struct Plane {
 /// The part that a program plays.
 #[derive(Clone, Debug)]
 pub enum Role {
+    /// The apiserver.
     Server(Server),
+    /// A controller-manager or a scheduler.
     Client(Client),
 }
 

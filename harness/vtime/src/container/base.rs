@@ -15,7 +15,7 @@ use rustix::process;
 use super::store::Store;
 
 /// The folders that each container has for itself.
-const OWN: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
+pub(crate) const OWN: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 /// The folders that are empty in an image. A container sees one only if its program lies there.
 const EMPTY: [&str; 6] = ["/boot", "/lost+found", "/media", "/mnt", "/snap", "/tmp"];
 /// A folder with more entries is not built anew, because each costs a mount at every start. It is read-only.
@@ -61,22 +61,30 @@ impl Base {
     /// # Errors
     /// The root folder or the list of mounts cannot be read.
     pub fn of_machine(needed: &[PathBuf]) -> io::Result<Self> {
-        let (mounts, mut base) = (mount_points()?, Base { parts: Vec::new() });
+        let is_needed = |top: &Path| needed.iter().any(|path| path.starts_with(top));
+        let mut base = Base::showing(is_needed)?;
         let (visitor, mut closed) = (Visitor::of_this_process()?, Vec::new());
-        for path in entries(Path::new("/"))? {
-            let is_in = |list: &[&str]| list.iter().any(|it| path == Path::new(it));
-            if is_in(&OWN) || is_in(&EMPTY) && !needed.iter().any(|it| it.starts_with(&path)) {
-                base.parts.push((path, Part::Folder));
-            } else {
-                base.add(path.clone(), path.clone(), &mounts);
-                let other = OTHER_LEVELS.iter().find(|(top, _)| path == Path::new(top));
-                visitor.find_closed(path, other.map_or(LEVELS, |it| it.1), &mut closed);
-            }
+        for top in entries(Path::new("/"))?.into_iter().filter(|top| is_shown(top, is_needed)) {
+            let other = OTHER_LEVELS.iter().find(|(name, _)| top == Path::new(name));
+            visitor.find_closed(top, other.map_or(LEVELS, |it| it.1), &mut closed);
         }
-        closed.retain(|folder| !needed.iter().any(|it| it.starts_with(folder)));
+        closed.retain(|folder| !is_needed(folder));
         closed.sort();
         base.parts.retain(|(path, _)| !closed.iter().any(|it| path.starts_with(it) && path != it));
         base.parts.extend(closed.into_iter().map(|path| (path, Part::Closed)));
+        Ok(base)
+    }
+
+    /// Returns the files of this machine, in UTC. `is_needed` selects among `/tmp`, `/mnt` and the like.
+    pub(crate) fn showing(is_needed: impl Fn(&Path) -> bool) -> io::Result<Self> {
+        let (mounts, mut base) = (mount_points()?, Base { parts: Vec::new() });
+        for top in entries(Path::new("/"))? {
+            if is_shown(&top, &is_needed) {
+                base.add(top.clone(), top, &mounts);
+            } else {
+                base.parts.push((top, Part::Folder));
+            }
+        }
         base.use_utc();
         Ok(base)
     }
@@ -130,6 +138,12 @@ impl Base {
             }
         }
     }
+}
+
+/// Returns whether a container sees the content of an entry of the root folder.
+fn is_shown(top: &Path, is_needed: impl Fn(&Path) -> bool) -> bool {
+    let is_in = |list: &[&str]| list.iter().any(|name| top == Path::new(name));
+    !is_in(&OWN) && (!is_in(&EMPTY) || is_needed(top))
 }
 
 /// The user of a container, as the files of the machine know it. Root has no further rights there.

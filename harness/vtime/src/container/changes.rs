@@ -12,17 +12,19 @@ const VOLATILE: [&str; 3] = ["/dev/shm", "/run", "/tmp"];
 
 impl Root {
     /// Empties the directories that do not survive a reboot.
-    #[doc(hidden)]
     pub fn reboot(&self) {
-        for place in VOLATILE.iter().filter_map(|path| self.own_place(Path::new(path)).ok()) {
-            for entry in fs::read_dir(place).into_iter().flatten().flatten() {
-                _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
-            }
+        VOLATILE.iter().for_each(|directory| self.empty(Path::new(directory)));
+    }
+
+    /// Removes what containers have written to a directory.
+    pub(super) fn empty(&self, directory: &Path) {
+        let entries = self.own_place(directory).and_then(fs::read_dir);
+        for entry in entries.into_iter().flatten().flatten() {
+            _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
         }
     }
 
     /// Returns the first path of a file that a container has written outside of its mounts.
-    #[doc(hidden)]
     pub fn written_file(&self) -> Option<PathBuf> {
         let mut written = Vec::new();
         for (top, places) in &self.layers {

@@ -3,6 +3,7 @@
 //! * `site`: the namespaces that a program starts in, new or already running.
 //! * `root`: the mount tree, built from a `base` image and a private copy of the `kernel_settings`.
 //!   `changes` finds what was written to it, and `mount_table` is what its programs read about it.
+//! * `sandbox`: the root of a program that is given none.
 //! * `store`: the in-memory file system that holds all container `files`, and their virtual `dates`.
 //! * `shared`: state that the container shares with its commands.
 
@@ -13,12 +14,15 @@ pub(crate) mod files;
 mod kernel_settings;
 mod mount_table;
 mod root;
+mod sandbox;
 mod shared;
 mod site;
 mod store;
 
 pub use base::Base;
+pub(crate) use base::OWN;
 pub use root::Root;
+pub use sandbox::Sandbox;
 pub use shared::Groups;
 pub(crate) use shared::Shared;
 pub use site::Interior;

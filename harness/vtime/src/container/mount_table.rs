@@ -20,7 +20,7 @@ const SYSTEM: [Entry; 6] = [
 ];
 const FIRST_ID: usize = 100;
 
-/// Decides which real mounts a container shows. The default shows none, for a program without a container.
+/// Decides which real mounts a container shows. The default shows none, for a program without namespaces.
 #[derive(Clone, Default)]
 pub(crate) struct MountTable {
     pub(super) layout: Option<Layout>,

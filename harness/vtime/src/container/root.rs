@@ -150,7 +150,6 @@ impl Root {
     }
 
     /// Takes from the root of the container the right to mount and to unmount, as Kubernetes does without privileges.
-    #[doc(hidden)]
     pub fn confine(&mut self) {
         self.is_confined = true;
     }
@@ -160,7 +159,6 @@ impl Root {
     ///
     /// # Errors
     /// The store is full.
-    #[doc(hidden)]
     pub fn copy_kernel_settings(
         &mut self,
         shared: Option<&Path>,
@@ -191,7 +189,6 @@ impl Root {
     ///
     /// # Errors
     /// The store is full.
-    #[doc(hidden)]
     pub fn copy_folder(&self, path: &Path) -> io::Result<PathBuf> {
         let mut names = (0..).map(|number| self.name.join(format!("copy-{number}")));
         let name = names.find(|it| !self.store.path(it).exists()).expect("the numbers are endless");
@@ -215,7 +212,6 @@ impl Root {
     ///
     /// # Errors
     /// The store is full, or the mount point cannot be created.
-    #[doc(hidden)]
     pub fn add_file(&mut self, path: &Path, text: &str) -> io::Result<()> {
         let name = self.name.join(format!("file-{}", self.volumes.len()));
         self.store.write(&name, text, 0o644)?;
@@ -248,7 +244,7 @@ impl Root {
     ///
     /// # Errors
     /// A file is in its way.
-    pub fn create_folder(&mut self, path: &Path) -> io::Result<PathBuf> {
+    pub fn create_folder(&self, path: &Path) -> io::Result<PathBuf> {
         let path = self.resolve(path)?;
         let place = self.own_place(&path)?;
         let missing = path.ancestors().map(|it| self.places(it)).take_while(|it| !it[0].is_dir());
@@ -286,7 +282,6 @@ impl Root {
     ///
     /// # Errors
     /// The links form a loop.
-    #[doc(hidden)]
     pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let steps = |path: &Path| -> Vec<OsString> {
             let steps = path.components().rev().filter(|it| *it != Component::CurDir);
@@ -312,6 +307,21 @@ impl Root {
             }
         }
         Ok(resolved)
+    }
+
+    /// Returns the paths on this machine that decide what the container finds at `path`. They need not exist.
+    pub(crate) fn sources(&self, path: &Path) -> Vec<PathBuf> {
+        let source = |path: &Path| {
+            self.places(path).pop().filter(|place| !place.starts_with(self.store.path("")))
+        };
+        match source(path) {
+            // The machine follows the same links.
+            Some(place) if place == path => vec![place],
+            direct => {
+                let resolved = self.resolve(path).ok().and_then(|path| source(&path));
+                direct.into_iter().chain(resolved).collect()
+            }
+        }
     }
 
     fn existing(&self, path: &Path) -> Option<PathBuf> {

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use harness_env::Lock;
 
 use super::dates::Dates;
 use super::mount_table::MountTable;
+use super::root::Root;
 use crate::limits::Limits;
 
 /// What a container shares with its commands.
@@ -17,6 +18,8 @@ pub(crate) struct Shared {
     pub dates: Dates,
     pub groups: Groups,
     pub mount_table: MountTable,
+    /// `None` without namespaces.
+    pub root: Option<Weak<Root>>,
     /// Each process's ID in the container and its resource limits, by its real ID.
     pub limits: Arc<Lock<BTreeMap<i32, (i32, Limits)>>>,
     /// The threads of the commands.
@@ -24,7 +27,6 @@ pub(crate) struct Shared {
 }
 
 /// The groups that a container sees besides its own.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
     /// The supplementary groups of its processes, in ascending order.

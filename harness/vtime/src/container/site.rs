@@ -32,8 +32,8 @@ impl Interior {
 
 /// The container in which a program starts.
 pub(crate) enum Site {
-    /// A new one, with the numbers of its user and its group.
-    New(Arc<Root>, [u32; 2]),
+    /// A new one, with the numbers of its user and its group unless they are ours.
+    New(Arc<Root>, Option<[u32; 2]>),
     Running(Interior),
 }
 
@@ -43,6 +43,7 @@ impl Site {
         &self,
         hostname: &str,
         address: Option<IpAddr>,
+        ports: Vec<u16>,
     ) -> Result<(Container<'_>, Vec<PathBuf>), Error> {
         let is_confined = self.is_confined();
         match self {
@@ -51,8 +52,13 @@ impl Site {
             }
             Site::New(root, ids) => {
                 let (mounts, paths) = root.steps().to("prepare the mounts")?.into_iter().unzip();
-                let new =
-                    NewContainer { hostname: hostname.to_owned(), address, ids: *ids, mounts };
+                let new = NewContainer {
+                    hostname: hostname.to_owned(),
+                    address,
+                    ids: *ids,
+                    mounts,
+                    ports,
+                };
                 Ok((
                     Container { entered: root.store.namespaces(), new: Some(new), is_confined },
                     paths,
@@ -75,6 +81,7 @@ impl Site {
             Site::New(root, _) => {
                 shared.dates = root.store.dates.clone();
                 shared.mount_table = root.mount_table();
+                shared.root = Some(Arc::downgrade(root));
             }
             Site::Running(interior) => *shared = interior.shared.clone(),
         }

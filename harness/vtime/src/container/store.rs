@@ -8,9 +8,9 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 
 use super::dates::Dates;
 use super::files;
@@ -19,13 +19,13 @@ use crate::kernel;
 
 /// The descriptors of [`kernel::create_store`]. A process has only one file system, because a container can
 /// mount only from the namespace that it is made of.
-static FILE_SYSTEM: OnceLock<[OwnedFd; 4]> = OnceLock::new();
+static FILE_SYSTEM: OnceLock<Arc<[OwnedFd; 4]>> = OnceLock::new();
 static STORES: AtomicU64 = AtomicU64::new(0);
 
 /// A folder of that file system, whose files a [`Root`](crate::Root) can mount. It is removed when this is dropped.
 #[derive(Debug)]
 pub struct Store {
-    file_system: &'static [OwnedFd; 4],
+    file_system: Arc<[OwnedFd; 4]>,
     /// It is chosen at the first use, so that each fork of a run that has no files yet gets a folder of its own.
     name: OnceLock<String>,
     pub(crate) dates: Dates,
@@ -41,16 +41,26 @@ impl Store {
         let file_system = match FILE_SYSTEM.get() {
             Some(file_system) => file_system,
             None => {
-                let created = kernel::create_store().needs(Requirement::NAMESPACES)?;
+                let created = create_file_system()?;
                 FILE_SYSTEM.get_or_init(|| created)
             }
         };
-        Ok(Store {
+        Ok(Store::on(file_system.clone()))
+    }
+
+    /// Creates a store on a file system that ends with it. Later forks of this process then still get one each, which
+    /// frees their files even if they are killed.
+    pub(crate) fn separate() -> Result<Self, Error> {
+        create_file_system().map(Store::on)
+    }
+
+    fn on(file_system: Arc<[OwnedFd; 4]>) -> Self {
+        Store {
             file_system,
             name: OnceLock::new(),
             dates: Dates::default(),
             folders: AtomicU64::new(0),
-        })
+        }
     }
 
     /// Returns a name that no earlier call has returned.
@@ -82,7 +92,6 @@ impl Store {
     ///
     /// # Errors
     /// A file is in its way, or the store is full.
-    #[doc(hidden)]
     pub fn create_folder(&self, name: impl AsRef<Path>, mode: u32) -> io::Result<()> {
         files::create_folder(&self.path(name), mode)
     }
@@ -91,7 +100,6 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::create_folder`].
-    #[doc(hidden)]
     pub fn write(
         &self,
         name: impl AsRef<Path>,
@@ -138,6 +146,10 @@ impl Drop for Store {
             self.remove("");
         }
     }
+}
+
+fn create_file_system() -> Result<Arc<[OwnedFd; 4]>, Error> {
+    kernel::create_store().map(Arc::new).needs(Requirement::NAMESPACES)
 }
 
 fn unlock(folder: &Path) {

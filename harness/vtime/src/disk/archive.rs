@@ -25,7 +25,6 @@ impl Disk {
     ///
     /// # Errors
     /// A file cannot be read, or the archive cannot be written.
-    #[doc(hidden)]
     pub fn save(&self, archive: &File) -> io::Result<()> {
         write(&self.path(), archive)
     }
@@ -34,7 +33,6 @@ impl Disk {
     ///
     /// # Errors
     /// A file cannot be read, or the store is full.
-    #[doc(hidden)]
     pub fn import(&self, directory: &Path) -> io::Result<()> {
         let mut archive = File::from(rustix::fs::memfd_create("archive", MemfdFlags::CLOEXEC)?);
         write(directory, &archive)?;
@@ -46,7 +44,6 @@ impl Disk {
     ///
     /// # Errors
     /// The archive is damaged, or the store is full.
-    #[doc(hidden)]
     pub fn restore(&self, mut archive: &File) -> io::Result<()> {
         let top = OwnedFd::from(File::open(self.path())?);
         let mut remaining = archive.metadata()?.len();

@@ -12,7 +12,6 @@ const CHUNK: u64 = 64 * 1024;
 
 impl Disk {
     /// Returns the files that have a byte other than zero, in the order of their paths on the disk.
-    #[doc(hidden)]
     pub fn files_with_data(&self, is_wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
         let (top, mut found) = (self.path(), Vec::new());
         files::walk(&top, &mut |place, status| {
@@ -30,7 +29,6 @@ impl Disk {
     ///
     /// # Errors
     /// The file cannot be written.
-    #[doc(hidden)]
     pub fn flip_bit(&self, path: &Path, seed: u64) -> io::Result<u64> {
         self.damage(path, seed, |file, end, random| {
             let (offset, mut byte) = (random.u64(..end), [0]);
@@ -44,7 +42,6 @@ impl Disk {
     ///
     /// # Errors
     /// The file cannot be written.
-    #[doc(hidden)]
     pub fn cut_end(&self, path: &Path, seed: u64) -> io::Result<[u64; 2]> {
         self.damage(path, seed, |file, end, random| {
             let most = end >> random.u32(..=end.ilog2());

@@ -9,6 +9,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{SeekFrom, seek};
+use walkdir::WalkDir;
 
 /// Finds files by their inodes, as long as no name changes.
 pub(super) struct Finder<'a> {
@@ -50,14 +51,13 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     })
 }
 
-/// Visits a path and all below it, each folder before its content.
+/// Visits a path and all below it, each folder before its content, in the order of the file system. It follows
+/// no link, and leaves out what it cannot read.
 pub(crate) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
-    let Ok(found) = path.symlink_metadata() else { return };
-    visit(path, &found);
-    if found.is_dir() {
-        let entries =
-            Vec::from_iter(fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path()));
-        entries.iter().for_each(|entry| walk(entry, visit));
+    for entry in WalkDir::new(path).follow_root_links(false).into_iter().flatten() {
+        if let Ok(found) = entry.metadata() {
+            visit(entry.path(), &found);
+        }
     }
 }
 
@@ -68,4 +68,27 @@ pub(super) fn extents(file: &File, mut range: Range<u64>) -> impl Iterator<Item 
         range.start = seek(file, SeekFrom::Hole(data)).ok()?.min(range.end);
         Some(data..range.start)
     })
+}
+
+#[test]
+fn walk_has_the_order_of_the_file_system_and_follows_no_link() -> io::Result<()> {
+    let top = tempfile::tempdir()?;
+    for name in ["b", "c", "a"] {
+        fs::create_dir(top.path().join(name))?;
+        std::os::unix::fs::symlink("..", top.path().join(name).join("link"))?;
+    }
+    let mut expected = vec![top.path().to_owned()];
+    for entry in fs::read_dir(&top)? {
+        let folder = entry?.path();
+        expected.extend([folder.clone(), folder.join("link")]);
+    }
+    let visited = |start: &Path| {
+        let mut paths = Vec::new();
+        walk(start, &mut |path, _| paths.push(path.to_owned()));
+        paths
+    };
+    assert_eq!(visited(top.path()), expected);
+    assert_eq!(visited(&expected[2]), expected[2..3]);
+    assert!(visited(&top.path().join("missing")).is_empty());
+    Ok(())
 }

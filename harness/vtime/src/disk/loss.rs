@@ -19,7 +19,6 @@ pub struct Loss {
 
 impl Loss {
     /// Returns a sentence about `machine`, or `None` if nothing was lost.
-    #[doc(hidden)]
     pub fn describe(&self, machine: &str) -> Option<String> {
         let names = match self.names {
             0 => None,

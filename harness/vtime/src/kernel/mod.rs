@@ -26,14 +26,14 @@ pub(crate) use mounts::{Mount, MountKind, STORE, create_store};
 pub(crate) use notification::{Listener, Notification, Received, Reply};
 pub(crate) use point_stub::{PointEntry, point_stub};
 pub(crate) use spawn::{Container, NewContainer};
-pub(crate) use spawn::{Namespaces, Plan, Spawned, Stage, listen, reap, socket_beside, spawn, tcp};
+pub(crate) use spawn::{Plan, Spawned, Stage, listen, reap, socket_beside, spawn, tcp};
 use stops::forget_stops;
 pub(crate) use stops::{await_stop, watch_stops};
 pub(crate) use stub::{
     LIBRARY_ENTRIES, LIBRARY_ENTRY_SIZE, LOCKS_PER_CALL, STUB_ENTRIES, STUB_ENTRY_SIZE, TICK, stub,
 };
+pub use terminal::settle_terminal;
 pub(crate) use terminal::{TerminalMode, resize_terminal, terminal_mode};
-pub use terminal::{open_terminal, settle_terminal};
 pub(crate) use timer::{send_timer_signal, set_ticks};
 pub(crate) use trace::{Registers, Stop, Tracee};
 

@@ -10,8 +10,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RawDir};
 use rustix::io::Errno;
 
-use super::helper::in_helper;
-use super::spawn::{IdMaps, check, reap};
+use super::spawn::{IdMaps, check, in_helper_within, reap};
+use super::users::with_all_users;
 
 /// The place of the store in its own mount namespace, from which those of containers are copied.
 pub(crate) const STORE: &CStr = c"/run";
@@ -86,8 +86,11 @@ impl Mount {
 /// The machine is read-only in these namespaces, and the kernel locks that in those of containers.
 pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
     let (maps, mut store) = (IdMaps::new(None), Err(Errno::PERM));
+    let users = with_all_users();
     let create = || {
-        maps.write()?;
+        if users.is_empty() {
+            maps.write()?;
+        }
         // A kernel that cannot do this refuses the mounts of a container too. A new /proc needs a writable old one.
         if freeze(c"/").is_ok() {
             set_attributes(c"/proc", 0, [0, MOUNT_ATTR_RDONLY])?;
@@ -103,9 +106,9 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
             open(c"/dev/null")?,
         ])
     };
-    let flags = libc::CLONE_NEWUSER | libc::CLONE_NEWNS;
+    let flags = libc::CLONE_NEWNS | if users.is_empty() { libc::CLONE_NEWUSER } else { 0 };
     // SAFETY: `create` only makes system calls.
-    let (_, helper) = unsafe { in_helper(flags, &mut || store = create()) }?;
+    let (_, helper) = unsafe { in_helper_within(users, flags, &mut || store = create()) }?;
     reap(helper.as_fd());
     Ok(store?)
 }
@@ -114,7 +117,7 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
 ///
 /// The kernel judges a write to its settings by the user outside of the namespace, possibly root. That user can also
 /// change the mode of any entry, for the whole machine.
-pub(super) fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno> {
+fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno> {
     let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
     if mount(c"proc", target, c"proc", flags, c"").is_err() {
         return show_read_only(source, target);
@@ -144,12 +147,12 @@ pub(super) fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno>
 }
 
 /// Shows a folder of the kernel with all mounts below it. Before Linux 5.12, it stays as it is.
-pub(super) fn show_read_only(source: &CStr, target: &CStr) -> Result<(), Errno> {
+fn show_read_only(source: &CStr, target: &CStr) -> Result<(), Errno> {
     mount(source, target, c"", libc::MS_BIND | libc::MS_REC, c"")?;
     freeze(target).or_else(|error| if error == Errno::NOSYS { Ok(()) } else { Err(error) })
 }
 
-pub(super) fn mount(
+fn mount(
     source: &CStr,
     target: &CStr,
     kind: &CStr,

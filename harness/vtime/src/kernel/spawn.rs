@@ -22,13 +22,19 @@ use rustix::thread::{
 use super::Listener;
 use super::copies::Copies;
 use super::helper::{Stack, in_helper, on_stack};
-use super::mounts::{Mount, mount, mount_processes, show_read_only};
+use super::mounts::Mount;
 use super::notification::install;
 use super::terminal::open_controlling;
 use super::users::with_all_users;
 
 const BACKLOG: i32 = 1024;
 const SIGNAL_MAX: c_int = 64;
+/// The namespaces of a container, apart from that of users.
+const NAMESPACES: c_int = libc::CLONE_NEWPID
+    | libc::CLONE_NEWNS
+    | libc::CLONE_NEWNET
+    | libc::CLONE_NEWUTS
+    | libc::CLONE_NEWIPC;
 
 /// All that the start of a program needs.
 pub(crate) struct Plan<'a> {
@@ -41,8 +47,7 @@ pub(crate) struct Plan<'a> {
     /// Whether a new terminal replaces them.
     pub has_terminal: bool,
     pub filter: Vec<libc::sock_filter>,
-    pub namespaces: Option<Namespaces>,
-    /// It replaces `namespaces`.
+    /// `None` if it runs without namespaces.
     pub container: Option<Container<'a>>,
 }
 
@@ -59,9 +64,11 @@ pub(crate) struct Container<'a> {
 pub(crate) struct NewContainer {
     pub hostname: String,
     pub address: Option<IpAddr>,
-    /// The numbers that our user and our group have in it.
-    pub ids: [u32; 2],
+    /// The numbers that our user and our group have in it. Without them, it has our own numbers and permissions.
+    pub ids: Option<[u32; 2]>,
     pub mounts: Vec<Mount>,
+    /// Ports of the loopback interface to listen on.
+    pub ports: Vec<u16>,
 }
 
 /// The lines that give our user and our group a number in a new user namespace.
@@ -82,26 +89,12 @@ impl IdMaps {
     }
 }
 
-/// The content of new namespaces.
-pub(crate) struct Namespaces {
-    pub hostname: String,
-    /// The folder that an empty file system hides.
-    pub private: &'static CStr,
-    /// Folders in it, each after its parent.
-    pub folders: Vec<CString>,
-    pub files: Vec<(CString, Vec<u8>)>,
-    /// The file that replaces /etc/hosts.
-    pub hosts: CString,
-    /// Ports of the loopback interface to listen on.
-    pub ports: Vec<u16>,
-}
-
 /// A program that has started.
 pub(crate) struct Spawned {
     pub pid: i32,
     pub pidfd: OwnedFd,
     pub listener: Listener,
-    /// A socket for each of [`Namespaces::ports`].
+    /// A socket for each of [`NewContainer::ports`].
     pub sockets: Vec<OwnedFd>,
     /// Our end of its terminal, and a copy of the other end.
     pub terminal: Option<[OwnedFd; 2]>,
@@ -127,22 +120,18 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
     };
     let (arguments, environment) = (pointers(&plan.arguments), pointers(&plan.environment));
     let new_container = plan.container.as_ref().and_then(|it| it.new.as_ref());
-    let maps = IdMaps::new(new_container.map(|it| it.ids));
-    let users = if plan.namespaces.is_some() { with_all_users() } else { &[] };
+    // Root keeps its permissions only in the user namespace of the store, which has all users.
+    let has_new_users =
+        new_container.is_some_and(|new| new.ids.is_some() || with_all_users().is_empty());
+    let maps = new_container.filter(|_| has_new_users).map(|new| IdMaps::new(new.ids));
     let parent = process::pidfd_open(process::getpid(), PidfdFlags::empty())
         .map_err(|error| (Stage::Process, error.into()))?;
-    let mut sockets = Vec::with_capacity(plan.namespaces.as_ref().map_or(0, |it| it.ports.len()));
+    let mut sockets = Vec::with_capacity(new_container.map_or(0, |new| new.ports.len()));
     let (mut listener, mut failure, mut copies) = (None, None, Copies::default());
     let mut terminal = None;
     let mut start = || -> Result<(), (Stage, Errno)> {
-        if let Some(namespaces) = &plan.namespaces {
-            let mapped = if users.is_empty() { maps.write() } else { Ok(()) };
-            mapped
-                .and_then(|()| furnish(namespaces, &mut sockets))
-                .map_err(|error| (Stage::Namespaces, error))?;
-        }
         if let Some(container) = &plan.container {
-            furnish_container(container, &maps)?;
+            furnish(container, maps.as_ref(), &mut sockets)?;
         }
         detach(parent.as_fd()).map_err(|error| (Stage::Process, error))?;
         let mut streams = plan.streams;
@@ -167,19 +156,15 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
         unsafe { libc::execve(plan.program.as_ptr(), arguments.as_ptr(), environment.as_ptr()) };
         Err((Stage::Program, last_error()))
     };
-    let all = libc::CLONE_NEWPID
-        | libc::CLONE_NEWNS
-        | libc::CLONE_NEWUSER
-        | libc::CLONE_NEWNET
-        | libc::CLONE_NEWUTS;
-    let (flags, stage) = match (&plan.container, &plan.namespaces) {
-        (Some(Container { new: Some(_), .. }), _) => (all | libc::CLONE_NEWIPC, Stage::Namespaces),
-        (Some(_), _) => (0, Stage::Namespaces),
-        (None, Some(_)) if users.is_empty() => (all, Stage::Namespaces),
-        (None, Some(_)) => (all & !libc::CLONE_NEWUSER, Stage::Namespaces),
-        (None, None) => (0, Stage::Process),
+    let flags = match new_container {
+        Some(_) if has_new_users => NAMESPACES | libc::CLONE_NEWUSER,
+        Some(_) => NAMESPACES,
+        None => 0,
     };
-    let entered = plan.container.as_ref().map_or(users, |it| it.entered);
+    let (entered, stage) = match &plan.container {
+        Some(container) => (container.entered, Stage::Namespaces),
+        None => (&[][..], Stage::Process),
+    };
     // SAFETY: `start` only makes system calls, and `sockets` has the capacity for all that it adds.
     let started = unsafe { in_helper_within(entered, flags, &mut || failure = start().err()) };
     let (pid, pidfd) = started.map_err(|error| (stage, error))?;
@@ -201,7 +186,7 @@ pub(crate) fn spawn(plan: &Plan<'_>) -> Result<Spawned, (Stage, io::Error)> {
 ///
 /// # Safety
 /// As [`in_helper`].
-unsafe fn in_helper_within(
+pub(super) unsafe fn in_helper_within(
     entered: &[OwnedFd],
     flags: c_int,
     work: &mut dyn FnMut(),
@@ -268,36 +253,25 @@ pub(crate) fn reap(pidfd: BorrowedFd<'_>) {
 }
 
 /// Sets up the namespaces that this process has just entered.
-fn furnish(plan: &Namespaces, sockets: &mut Vec<OwnedFd>) -> Result<(), Errno> {
-    identify(&plan.hostname)?;
-    mount(c"tmpfs", plan.private, c"tmpfs", 0, c"")?;
-    for folder in &plan.folders {
-        rustix::fs::mkdir(folder.as_c_str(), Mode::RWXU)?;
-    }
-    for (path, content) in &plan.files {
-        write(path, content)?;
-    }
-    mount_processes(c"/proc", c"/proc")?;
-    // A machine can lack these two.
-    let _ = show_read_only(c"/sys", c"/sys");
-    let _ = mount(&plan.hosts, c"/etc/hosts", c"", libc::MS_BIND, c"");
-    for port in &plan.ports {
-        sockets.push(listen(*port)?);
-    }
-    Ok(())
-}
-
-fn furnish_container(container: &Container<'_>, maps: &IdMaps) -> Result<(), (Stage, Errno)> {
+fn furnish(
+    container: &Container<'_>,
+    maps: Option<&IdMaps>,
+    sockets: &mut Vec<OwnedFd>,
+) -> Result<(), (Stage, Errno)> {
     process::umask(Mode::WGRP | Mode::WOTH);
     if container.is_confined {
         // This process keeps the right for its own mounts, and loses it with `execve`.
         remove_capability_from_bounding_set(CapabilitySet::SYS_ADMIN)
             .map_err(|error| (Stage::Namespaces, error))?;
     }
-    let Some(NewContainer { hostname, address, mounts, .. }) = &container.new else {
+    let Some(NewContainer { hostname, address, mounts, ports, .. }) = &container.new else {
         return Ok(());
     };
-    maps.write().and_then(|()| identify(hostname)).map_err(|error| (Stage::Namespaces, error))?;
+    let mapped = maps.map_or(Ok(()), IdMaps::write);
+    mapped.and_then(|()| identify(hostname)).map_err(|error| (Stage::Namespaces, error))?;
+    for port in ports {
+        sockets.push(listen(*port).map_err(|error| (Stage::Namespaces, error))?);
+    }
     if let Some(IpAddr::V4(address)) = address {
         add_address(*address).map_err(|error| (Stage::Namespaces, error))?;
     }

@@ -1,6 +1,5 @@
 //! Pseudoterminals.
 
-use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -10,15 +9,8 @@ use rustix::termios::{LocalModes, SpecialCodeIndex, Winsize, tcgetattr, tcsetwin
 
 use super::spawn::check;
 
-/// Returns our end of a new terminal, which does not block, and the end for a program.
-///
-/// # Errors
-/// The machine has no terminal left, or no `/dev/ptmx`.
-pub fn open_terminal() -> io::Result<(OwnedFd, OwnedFd)> {
-    Ok(open()?.into())
-}
-
-/// The same in a [helper](super::helper) that leads a session. The terminal is one of its container, and controls it.
+/// Returns our end of a new terminal, which does not block, and the end for a program. Call it in a
+/// [helper](super::helper) that leads a session: the terminal is one of its container, and controls it.
 pub(super) fn open_controlling() -> Result<[OwnedFd; 2], Errno> {
     let ends = open()?;
     rustix::process::ioctl_tiocsctty(&ends[1]).map(|()| ends)

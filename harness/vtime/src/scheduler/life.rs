@@ -192,6 +192,7 @@ impl Scheduler {
             let _ = self.write_random(index, address, 16);
         }
         self.add_points(pid);
+        self.note_executable(index);
         executions::report(self.process(index), &self.threads[index].task);
         let has_ended = || self.threads[index].task.state() != Some('t');
         result

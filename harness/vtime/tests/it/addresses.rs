@@ -1,10 +1,12 @@
 //! Programs with their own addresses on the simulated network.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_sim::Side;
-use harness_vtime::{Launch, Record};
+use harness_vtime::{Base, Launch, Record, Root, Store};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};
 
@@ -109,14 +111,20 @@ fn killed_program_resets_what_it_has_not_read_and_frees_its_port() {
 
 #[test]
 fn programs_of_one_pod_share_loopback_and_wake_each_other() {
-    if !has_python() {
+    if !has_namespaces() || !has_python() {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
-    let mut programs = ["sidecar", "main"].map(program);
-    for launch in &mut programs {
-        launch.directory(folder.path());
-    }
+    let store = Arc::new(Store::new().unwrap());
+    store.create_folder("volume", 0o755).unwrap();
+    let programs = ["sidecar", "main"].map(|name| {
+        let mut launch = program(name);
+        let python = launch.find_program().unwrap();
+        let base = Base::of_machine(&[python.clone(), source("").into()]).unwrap();
+        let mut root = Root::new(store.clone(), name, &base).unwrap();
+        root.mount(Path::new("volume"), Path::new("/volume"), false).unwrap();
+        launch.root(Arc::new(root), [0, 0], python).directory("/volume");
+        launch
+    });
     let lines = simulate(|cluster| async move {
         let [sidecar, main] = programs;
         cluster.start(A, sidecar).await;

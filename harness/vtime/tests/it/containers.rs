@@ -1,11 +1,12 @@
 //! Programs with a file system and a user of their own.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_vtime::{Base, Exit, Launch, Root, Store};
+use harness_vtime::{Base, Exit, Launch, Root, Sandbox, Store};
 
 use crate::driver::{finish, has_namespaces, has_python, launch, run};
 
@@ -43,6 +44,27 @@ fn container_writes_only_to_its_own_layer_and_to_its_volumes() {
     assert_eq!(start("second")[..2], ["0 machine", "0 kept"]);
     assert_eq!(fs::read_to_string(folder.path().join("file")).unwrap(), "machine\n");
     assert!(!Path::new("/etc/new").exists() && !store.path("first").exists());
+}
+
+#[test]
+fn program_without_a_root_shares_its_writes_only_with_its_sandbox() {
+    if !has_namespaces() {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("file"), "machine\n").unwrap();
+    let start = |sandbox: &Sandbox| {
+        let script =
+            "echo $(cat file) $(ls -A $TMPDIR); echo changed > file; touch $TMPDIR/new /new";
+        let mut launch = launch(&["sh", "-c", script]);
+        launch.directory(folder.path()).sandbox(sandbox.clone());
+        run(launch).unwrap().concat()
+    };
+    let first = Sandbox::default();
+    let seen = [&first, &first, &Sandbox::default()].map(start);
+    assert_eq!(seen, ["0 machine", "0 changed", "0 machine"]);
+    assert_eq!(fs::read_to_string(folder.path().join("file")).unwrap(), "machine\n");
+    assert!(!Path::new("/new").exists());
 }
 
 #[test]
@@ -118,11 +140,12 @@ fn program_of_root_has_its_rights_and_any_user_binds_any_port() {
     let folder = tempfile::tempdir().unwrap();
     // Only root can give the folder away.
     let _ = std::os::unix::fs::chown(folder.path(), Some(1234), Some(1234));
+    fs::set_permissions(folder.path(), PermissionsExt::from_mode(0o700)).unwrap();
     let script = "import socket; open('out', 'w'); socket.socket().bind(('', 443))";
     let mut launch = launch(&["python3", "-c", script]);
     launch.directory(folder.path());
     assert_eq!(run(launch).unwrap(), [""; 0]);
-    assert!(folder.path().join("out").exists());
+    assert!(!folder.path().join("out").exists());
 }
 
 /// Prints each file of the kernel that could be changed. It only asks, so it harms nothing if it finds one.

@@ -84,8 +84,11 @@ fn command_that_cannot_start_has_its_cause() {
 
 /// Starts a program with a daemon, which keeps the named pipe open for as long as it lives.
 fn start_daemon(pipe: &str, isolation: &Isolation) -> Child {
-    let script = r#"(setsid sleep 1000 > "$0" &); sleep 1000"#;
-    let mut child = Launch::new(["sh", "-c", script, pipe], isolation).unwrap().spawn().unwrap();
+    let script = "(setsid sleep 1000 &); exec sleep 1000 > /dev/null";
+    let open = |path| std::fs::File::options().write(true).open(path).unwrap().into();
+    let mut launch = Launch::new(["sh", "-c", script], isolation).unwrap();
+    launch.streams(["/dev/null", pipe, "/dev/null"].map(open));
+    let mut child = launch.spawn().unwrap();
     child.advance(at(Duration::ZERO)).unwrap();
     child
 }

@@ -14,6 +14,7 @@ mod poll;
 mod procfs;
 mod read_write;
 mod readlink;
+mod reads;
 mod rlimit;
 mod socket;
 mod sysinfo;
@@ -90,6 +91,7 @@ impl Scheduler {
             self.check_file_limit(index);
         }
         self.note_change(index, call, arguments);
+        self.note_input(index, call, arguments);
         if let Some(effect) = self.interrupt_polls(index, call, arguments) {
             return Ok(effect);
         }
