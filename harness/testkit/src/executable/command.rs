@@ -4,9 +4,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use harness_vtime::{Error, Isolation, Launch};
+use harness_vtime::{Error, Isolation, Launch, inputs};
 
-use super::named_files;
 use crate::search::Settings;
 
 /// The port of the webhooks of controller-runtime.
@@ -76,8 +75,8 @@ impl Executable {
         self
     }
 
-    /// Runs the operator and its stubs on the host network, without Linux namespaces. Runs then execute one at a
-    /// time.
+    /// Runs the operator and its stubs without Linux namespaces, so they can reach your network and change your
+    /// files. Runs then execute one at a time.
     pub fn without_namespaces(mut self) -> Self {
         self.uses_namespaces = false;
         self
@@ -90,8 +89,8 @@ impl Executable {
         self
     }
 
-    /// Checks that the binaries exist and that the kernel can run them in virtual time. Returns a warning if they
-    /// will run without Linux namespaces.
+    /// Checks that the binaries exist and that the kernel can run them in virtual time. Returns a warning after
+    /// [`without_namespaces`](Self::without_namespaces).
     ///
     /// # Errors
     /// Returns a message that names the missing binary, or the missing permission and how to grant it.
@@ -99,16 +98,26 @@ impl Executable {
         self.isolation().map(|isolation| warning(&isolation))
     }
 
-    /// Makes the cache of a test depend on this command, and on the files that its words name.
+    /// Makes the cache of a test depend on this command. The cache itself finds the files that the runs read.
     pub(crate) fn identify(&self, settings: &mut Settings) {
         settings.identity.push(format!("{self:?}"));
         let directory = self.directory.clone().unwrap_or_default();
-        let variable = |name: &str| match self.environment.iter().rfind(|it| it.0 == name) {
-            Some((_, value)) => value.clone(),
-            None => std::env::var_os(name),
-        };
-        settings.files.extend(named_files::find(&self.words, &directory, &variable));
+        settings.files.extend(harness_containers::Image::archive_files(&self.words, &directory));
         self.stand_ins.iter().for_each(|it| it.program.identify(settings));
+    }
+
+    /// Calls `work` in a worker, and also returns the files that its programs have read, for the test's cache.
+    #[doc(hidden)]
+    pub fn record_inputs<T>(work: impl FnOnce() -> T) -> std::io::Result<(T, Vec<u8>)> {
+        inputs::start()?;
+        let result = work();
+        Ok((result, inputs::log()?))
+    }
+
+    /// Makes the cache of this process depend on the files that a worker has [recorded](Self::record_inputs).
+    #[doc(hidden)]
+    pub fn add_inputs(log: &[u8]) {
+        inputs::parse(log).for_each(inputs::add);
     }
 
     /// Returns the image whose command this is.
@@ -138,17 +147,23 @@ impl Executable {
                 return Err(format!("the stub {name} has the same name or port as another stub"));
             }
         }
-        let find = || -> Result<Isolation, Error> {
-            let mut isolation = harness_vtime::probe()?;
-            if !self.uses_namespaces {
-                isolation = Isolation::None { reason: "the test disables them".to_owned() };
+        let isolation = match harness_vtime::probe().map_err(|error| error.to_string())? {
+            _ if !self.uses_namespaces => {
+                Isolation::None { reason: "the test disables them".to_owned() }
             }
-            for program in self.stand_ins.iter().map(|it| &it.program).chain([self]) {
-                program.launch(&isolation, |_| Ok(()))?.0.find_program()?;
+            Isolation::None { reason } => {
+                return Err(format!(
+                    "{reason}. To let the operator reach your network and change your files instead, pass \
+                     --without-namespaces, or call `Executable::without_namespaces`"
+                ));
             }
-            Ok(isolation)
+            Isolation::Namespaces => Isolation::Namespaces,
         };
-        find().map_err(|error| error.to_string())
+        for program in self.stand_ins.iter().map(|it| &it.program).chain([self]) {
+            let launch = program.launch(&isolation, |_| Ok(()));
+            launch.and_then(|(launch, ())| launch.find_program()).map_err(|it| it.to_string())?;
+        }
+        Ok(isolation)
     }
 
     /// Prepares a start. `furnish` comes first, so that the user's variables replace those of the test.
@@ -177,11 +192,9 @@ impl Executable {
 
 /// Returns the warning for programs without namespaces.
 pub(super) fn warning(isolation: &Isolation) -> Option<String> {
-    let Isolation::None { reason } = isolation else { return None };
-    Some(format!(
-        "the operator runs without Linux namespaces, so it can reach the real network, and only one run executes \
-         at a time: {reason}"
-    ))
+    let text = "the operator runs without Linux namespaces, so it can reach the real network and change your files, \
+        and only one run executes at a time";
+    (*isolation != Isolation::Namespaces).then(|| text.to_owned())
 }
 
 impl StandIn {

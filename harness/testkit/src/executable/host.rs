@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use harness_env::Lock;
 use harness_sim::{Process, World};
-use harness_vtime::{Error, Isolation};
+use harness_vtime::{Error, Isolation, Sandbox};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::bridge::{Bridge, Input, Shared};
@@ -74,6 +74,7 @@ impl Hosting for Children {
             shared: Arc::new(Shared { log, sent, doubt, assertions, failures }),
             failures: receiver.into(),
             inboxes: Lock::default(),
+            sandboxes: Lock::default(),
             turn: Lock::new(turn),
         }))
     }
@@ -89,6 +90,8 @@ struct Run {
     failures: tokio::sync::Mutex<UnboundedReceiver<String>>,
     /// Those of the latest process on each replica.
     inboxes: Lock<BTreeMap<usize, UnboundedSender<Input>>>,
+    /// What each replica and each stand-in has written, by its name. That outlasts a restart, but not the run.
+    sandboxes: Lock<BTreeMap<String, Sandbox>>,
     /// Each child has a share, so the next run begins after they have ended.
     turn: Lock<Option<Arc<Turn>>>,
 }
@@ -108,6 +111,7 @@ impl Run {
         let launch = program.launch(&self.isolation, |launch| {
             let seed = world.rng(&format!("{machine} {name} {incarnation}")).bits();
             surroundings::furnish(launch, name, seed);
+            launch.sandbox(self.sandboxes.lock().entry(name.to_owned()).or_default().clone());
             furnish(launch)
         });
         let bridge = launch.and_then(|(launch, routes)| {
@@ -157,6 +161,7 @@ impl Host for Run {
 
     fn finish(&self) -> Vec<OutputLine> {
         self.turn.lock().take();
+        self.sandboxes.lock().clear();
         std::mem::take(&mut *self.shared.log.lock()).into_lines()
     }
 }

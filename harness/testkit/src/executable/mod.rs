@@ -9,7 +9,6 @@ mod command;
 mod expression;
 mod host;
 mod log;
-mod named_files;
 mod surroundings;
 mod values;
 
@@ -20,8 +19,8 @@ use crate::operator::{Manifests, OperatorTest, hosted};
 
 /// Tests an unmodified operator binary.
 ///
-/// It runs as a child process in virtual time, and finds the cluster through `KUBECONFIG`. Requires Linux on
-/// x86-64.
+/// It runs as a child process in virtual time, and finds the cluster through `KUBECONFIG`. It sees your files, but
+/// its writes stay private. Requires Linux 5.12 or newer on x86-64, with user namespaces.
 ///
 /// ```no_run
 /// use anatomy::Manifests;
@@ -32,7 +31,8 @@ use crate::operator::{Manifests, OperatorTest, hosted};
 ///     .test();
 /// ```
 ///
-/// The test fails the `host` check if the binary cannot run.
+/// The test fails the `host` check if the binary cannot run, or if user namespaces are missing and you have not called
+/// [`Executable::without_namespaces`].
 pub fn executable(command: impl Into<Executable>) -> OperatorTest {
     let executable = command.into();
     let stand_ins = executable.stand_ins.clone();

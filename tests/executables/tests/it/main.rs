@@ -9,9 +9,7 @@ use programs::*;
 
 /// Whether real programs can run here, each in its own namespaces.
 fn can_run() -> bool {
-    let warning = Executable::new(["true"]).check();
-    test_support::is_available("process tracing", &warning)
-        && test_support::is_met(warning == Ok(None), "user namespaces")
+    test_support::is_available("user namespaces", &Executable::new(["true"]).check())
 }
 
 /// Returns the failure of a test, which has to be found with one fault and to repeat.

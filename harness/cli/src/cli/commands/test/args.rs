@@ -152,8 +152,8 @@ pub struct TestArgs {
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::timeout,
           help_heading = PROGRAM)]
     busy_limit: Option<Duration>,
-    /// Do not isolate the operator with Linux namespaces: it shares the network of this machine,
-    /// and only one run executes at a time; not with --image
+    /// Do not isolate the operator with Linux namespaces: it can reach your network and change your
+    /// files, and only one run executes at a time; not with --image
     #[arg(long, help_heading = PROGRAM)]
     without_namespaces: bool,
 

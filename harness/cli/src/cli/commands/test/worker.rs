@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use anatomy::Executable;
 use anatomy::internal::{RoundTask, Tried};
 use harness_explore::workers::{Failure, Workers};
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,14 @@ pub struct Question {
     pub time_left: Option<Duration>,
 }
 
+/// The output of a worker.
+#[derive(Deserialize, Serialize)]
+struct Answer {
+    results: Vec<Tried>,
+    /// The files that its programs have read, if the test has a cache.
+    inputs: Vec<u8>,
+}
+
 /// Executes the tasks of a round, at least up to the first one that ends the search.
 pub fn spread(
     workers: &Workers,
@@ -57,16 +66,19 @@ pub fn spread(
             serde_json::from_slice(row).map_err(|it| format!("incomplete response: {it}"))
         };
         let bytes = serde_json::to_vec(&question).map_err(|it| Failure::Rejected(it.to_string()));
-        let answer: Result<Vec<Tried>, _> =
+        let answer: Result<Answer, _> =
             bytes.and_then(|it| workers.exchange_or_failure(SUBCOMMAND, it, parse));
-        if !answer.as_ref().is_ok_and(|all| all.iter().all(|it| !it.is_last)) {
+        if !answer.as_ref().is_ok_and(|answer| answer.results.iter().all(|it| !it.is_last)) {
             last.fetch_min(index, Ordering::Relaxed);
         }
         Some((index, answer))
     };
     let mut errors = Vec::new();
     harness_env::run_parallel(jobs, batches.enumerate(), ask, |result| match result {
-        Some((_, Ok(batch))) => batch.into_iter().for_each(&mut add),
+        Some((_, Ok(Answer { results, inputs }))) => {
+            Executable::add_inputs(&inputs);
+            results.into_iter().for_each(&mut add);
+        }
         Some((index, Err(error))) => errors.push((index, error)),
         None => {}
     });
@@ -83,7 +95,7 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     let question: Question = question.map_err(|error| {
         CliError::Usage(format!("standard input: expected a worker request: {error}"))
     })?;
-    let Question { build: expected, directory, settings, accepted_file, input, .. } = &question;
+    let Question { build: expected, directory, .. } = &question;
     if expected != own_build {
         let message = format!("this worker runs anatomy build {own_build}, expected {expected}");
         return Err(CliError::Usage(message));
@@ -91,12 +103,26 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
     std::env::set_current_dir(directory).map_err(|error| {
         CliError::Usage(format!("a worker needs {}: {error}", directory.display()))
     })?;
+    let (results, inputs) = if question.settings.cache.is_some() {
+        Executable::record_inputs(|| execute(question, &clock))
+            .map_err(|error| CliError::Failed(format!("cannot record the inputs: {error}")))?
+    } else {
+        (execute(question, &clock), Vec::new())
+    };
+    let answer = Answer { results: results?, inputs };
+    write(&serde_json::to_vec(&answer).expect("all keys are strings")).map(|()| 0)
+}
+
+fn write(bytes: &[u8]) -> Result<(), CliError> {
+    let written = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
+    written.map_err(|error| CliError::Failed(format!("cannot write the response: {error}")))
+}
+
+/// Executes the tasks of a question. `clock` has started with the worker.
+fn execute(question: Question, clock: &Clock) -> Result<Vec<Tried>, CliError> {
+    let Question { settings, accepted_file, input, .. } = &question;
     let kubernetes = super::programs::find(&settings.program).map_err(CliError::Usage)?;
     let (test, _) = build(settings, &kubernetes, accepted_file, input).map_err(CliError::Usage)?;
-    let write = |bytes: &[u8]| {
-        let written = std::io::stdout().write_all(bytes).and_then(|()| std::io::stdout().flush());
-        written.map_err(|error| CliError::Failed(format!("cannot write the response: {error}")))
-    };
     let differs = |how: String| CliError::Usage(format!("the baseline differs on a worker: {how}"));
     let plan =
         test.plan_after(Some(&question.learned)).map_err(|it| differs(it.title().to_owned()))?;
@@ -115,5 +141,5 @@ pub fn answer(own_build: &str) -> Result<u8, CliError> {
         }
         results.push(try_task(task, time_left));
     }
-    write(&serde_json::to_vec(&results).expect("all keys are strings")).map(|()| 0)
+    Ok(results)
 }
