@@ -5,6 +5,12 @@ use std::path::Path;
 use apimachinery::manifest::{self, Listing};
 use serde_json::Value;
 
+/// The API group of kustomize's own files.
+const KUSTOMIZE: &str = "kustomize.config.k8s.io/";
+const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// kustomize leaves out an object with this annotation, unless its value is `false`.
+const LOCAL_CONFIG: &str = "config.kubernetes.io/local-config";
+
 /// Objects to install, apply or delete.
 #[derive(Clone, Debug, Default)]
 pub struct Manifests {
@@ -19,20 +25,35 @@ impl Manifests {
     /// Reads manifests from a file or directory.
     ///
     /// A directory is searched recursively for `*.yaml`, `*.yml` and `*.json` files, in name order. If it has a
-    /// `kustomization.yaml`, the listed resources are read instead, and patches are not applied.
+    /// `kustomization.yaml`, the listed resources are read instead.
     ///
     /// # Errors
-    /// Returns an error if a file is unreadable or not a valid manifest, or if there are no objects.
+    /// Returns an error if a file is unreadable or not a valid manifest, if there are no objects, or if a
+    /// kustomization does more than list resources. In that case, read the output of `kustomize build`.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, String> {
-        let Listing { files, warnings } = Listing::of(path.as_ref(), true)?;
-        let mut manifests = Manifests { warnings, ..Manifests::default() };
+        let path = path.as_ref();
+        let Listing { files, warnings: unapplied } = Listing::of(path, true)?;
+        // Without its patches, the test would pass an installation that the user does not have.
+        if !unapplied.is_empty() {
+            return Err(format!(
+                "{} needs kustomize, which anatomy does not run:\n  {}",
+                path.display(),
+                unapplied.join("\n  ")
+            ));
+        }
+        let mut manifests = Manifests::default();
         for file in files {
             let name = file.display().to_string();
             let content =
-                std::fs::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
+                std::fs::read(&file).map_err(|error| format!("cannot read {name}: {error}"))?;
+            let first = manifests.objects.len();
             manifests.add_text(&name, content)?;
+            if is_listed_by_kustomization(&file, path) {
+                let objects = manifests.objects.split_off(first).into_iter();
+                manifests.objects.extend(objects.filter(|object| !is_local_config(object)));
+            }
         }
-        manifests.require_objects(&path.as_ref().display().to_string())
+        manifests.require_objects(&path.display().to_string())
     }
 
     /// Parses JSON or multi-document YAML, encoded as UTF-8 or UTF-16.
@@ -58,6 +79,11 @@ impl Manifests {
         let mut lines = text.lines().enumerate().peekable();
         let mut is_install_only = false;
         for (start, object) in objects {
+            if object["apiVersion"].as_str().is_some_and(|version| version.starts_with(KUSTOMIZE)) {
+                return Err(format!(
+                    "{name} is a kustomization; use the output of `kustomize build`"
+                ));
+            }
             // `helm template` names a file in the line after its first document marker.
             while let Some((_, line)) = lines.next_if(|(index, _)| *index <= start) {
                 if let Some(source) = line.strip_prefix("# Source: ") {
@@ -71,6 +97,16 @@ impl Manifests {
         }
         Ok(())
     }
+}
+
+/// `file` is one of the files that `top` stands for.
+fn is_listed_by_kustomization(file: &Path, top: &Path) -> bool {
+    let mut directories = file.ancestors().skip(1).take_while(|parent| parent.starts_with(top));
+    directories.any(|parent| KUSTOMIZATIONS.iter().any(|name| parent.join(name).is_file()))
+}
+
+fn is_local_config(object: &Value) -> bool {
+    object["metadata"]["annotations"].get(LOCAL_CONFIG).is_some_and(|value| value != "false")
 }
 
 #[cfg(test)]
@@ -113,6 +149,10 @@ mod tests {
             (b"\n\n---\nkind: A\n", "f, line 3: the document is not an object with `apiVersion`"),
             (b"apiVersion: v1\nkind: A\n", "needs a string for `metadata.name`"),
             (b"\n---\na: 1\n  b: 2\n", "f, line 4: invalid YAML"),
+            (
+                b"{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization, metadata: {name: a}}",
+                "f is a kustomization",
+            ),
             (b"a: \xe4\n", "f: line 1 is not UTF-8"),
         ] {
             let error = Manifests::parse("f", content).expect_err(expected);
