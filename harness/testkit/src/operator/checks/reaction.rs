@@ -1,4 +1,4 @@
-//! Checks that a deployed operator reacts to the workload. Other kinds of tests only get a warning.
+//! Checks that a real program reacts to the workload. An operator in the test's process only gets a warning.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +9,7 @@ use super::requests;
 use crate::search::Violation;
 
 pub(crate) const NAME: &str = "reaction";
-pub(super) const RULE: &str =
-    "With `--image`, the operator writes something after the workload has begun.";
+pub(super) const RULE: &str = "An operator binary writes something after the workload has begun.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Reaction;
@@ -23,7 +22,7 @@ impl Check for Reaction {
     fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
         let Finished { case, result, evidence, .. } = *run;
         let applies = run.purpose == Purpose::First
-            && case.hosting.is_deployed()
+            && case.hosting.is_real()
             && case.has(requests::NAME)
             && !case.is_shortened;
         if !applies
