@@ -1,5 +1,8 @@
 //! `anatomy test` with the small Python programs of `tests/executables`, and the tutorial.
 
+mod cache;
+mod isolation;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -170,8 +173,11 @@ fn operator_runs_under_the_default_seccomp_profile_of_docker() {
     if !can_run_python() {
         return;
     }
+    let refused =
+        format!("python3 python/docker_profile.py {BUCKETS} -- python3 python/buckets.py");
+    shell(&refused).assert(2, &["seccomp=unconfined", "--without-namespaces"]);
     let test = |denied: &str| {
-        let options = BUCKETS.replace("8080", &free_port().to_string());
+        let options = BUCKETS.replace("8080", &free_port().to_string()) + " --without-namespaces";
         shell(&format!(
             "python3 python/docker_profile.py {denied} {options} --schedules 2 -- python3 python/buckets.py"
         ))
@@ -198,6 +204,51 @@ fn misspelt_resource_in_a_check_is_no_empty_list() {
         "{BUCKETS} --always 'objects.widget.all(it, true)' -- python3 python/buckets.py"
     ))
     .assert(2, &["widget, in: objects.widget"]);
+}
+
+#[test]
+fn kustomization_gives_what_kustomize_would_build_or_an_error() {
+    if !can_run() {
+        return;
+    }
+    let test = |option: &str, top: &str, base: &str| {
+        shell(&format!(
+            r#"cd "$OUT" && mkdir base &&
+            printf 'resources: [base]\n{top}' >kustomization.yaml &&
+            printf 'resources: [a.yaml]\n{base}' >base/kustomization.yaml &&
+            echo '{{apiVersion: v1, kind: ConfigMap, metadata: {{name: a,
+                annotations: {{config.kubernetes.io/local-config: "true"}}}}}}' >base/a.yaml &&
+            anatomy test {option} . -- true"#
+        ))
+    };
+    // kubebuilder generates this key with only comments below it, and kustomize leaves out local objects.
+    test("--install", "", "patches:\n# - path: p.yaml").assert(2, &[". has no objects"]);
+    for (option, key, value) in [
+        ("--install", "patches", "[{path: p.yaml}]"),
+        ("--install", "namespace", "system"),
+        ("--install", "components", "[../c]"),
+        ("--apply", "images", "[{name: a, newTag: b}]"),
+        ("--delete", "namePrefix", "my-"),
+        ("--old-command true --old-install", "configMapGenerator", "[{name: a}]"),
+    ] {
+        let feature = format!("{key}: {value}");
+        for ended in [test(option, &feature, ""), test(option, "", &feature)] {
+            ended.assert(2, &[&format!("kustomization.yaml: `{key}`"), "kustomize build"]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn service_may_move_to_a_standby_with_another_name_but_not_to_another_application() {
+    if !can_run_python() {
+        return;
+    }
+    let test = "anatomy test --install manifests/farms.yaml --apply manifests/farm-1.yaml --nodes 3 --timeout 30s \
+                --replay 'evicted-pod@PATCH farms/default/one' -- python3 python/promotes_standby.py";
+    shell(test).assert(0, &["the Service db has moved from east to west"]);
+    shell(&format!("{test} --faulty"))
+        .assert(1, &[r#".spec.selector.app is "west", expected "east""#]);
 }
 
 #[test]

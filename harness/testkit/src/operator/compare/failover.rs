@@ -1,7 +1,8 @@
 //! Compares the end state after the loss of a member with the baseline, up to a renaming of the members.
 //!
 //! A member is a name that ends in a number or a single letter, such as `db-2`, with all objects named after it.
-//! If there are none, pods with the same images are members too, such as `db-east` and `db-west`.
+//! If there are none, pods with the same images are members too, such as `db-east` and `db-west`. So are two
+//! workloads with any names, if a Service has [moved](super::moved_services) from one to the other.
 //! Successors may replace lost members, and members may pass on their roles. Each field has to follow either the
 //! members or their roles, in all members alike, so two leaders or none remain a difference.
 
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::end_state::{Difference, EndState, Groups, Kind, compare_groups};
+use super::moved_services::{self, MovedService};
 use super::renaming::{MEMBERS_MAX, collection};
 use super::texts::ANY;
 use super::tolerance::Tolerance;
@@ -67,6 +69,13 @@ impl Series {
 
     fn moves(&self) -> impl Iterator<Item = (&String, &String)> {
         self.before.iter().zip(&self.after).filter(|(old, new)| old != new)
+    }
+
+    /// Returns whether a workload is named after one of the members.
+    fn has(&self, workload: &str) -> bool {
+        let rest = |id: &String| workload.strip_prefix(&self.stem)?.strip_prefix(id.as_str());
+        let mut rests = self.before.iter().chain(&self.after).filter_map(rest);
+        rests.any(|rest| !rest.starts_with(char::is_alphanumeric))
     }
 
     /// Returns by how much the highest id has grown.
@@ -336,7 +345,20 @@ pub(crate) fn find(
     loss: &Loss<'_>,
 ) -> Option<Failover> {
     let (actual, expected) = (end.groups(baseline, tolerance), baseline.groups(end, tolerance));
-    let succession = &find_series([&expected, &actual], loss)[..];
+    let mut succession = find_series([&expected, &actual], loss);
+    let mut moved =
+        if loss.is_fault { moved_services::find(end, baseline, tolerance) } else { Vec::new() };
+    // Among the members of a series, a Service has to follow its role like any other field.
+    moved.retain(|service| {
+        !succession.iter().any(|it| it.has(&service.from) && it.has(&service.to))
+    });
+    for MovedService { from, to, .. } in &moved {
+        if !succession.iter().any(|it| it.stem.is_empty() && (it.has(from) || it.has(to))) {
+            let ids = BTreeSet::from([from.clone(), to.clone()]);
+            succession.extend(Series::new(String::new(), [ids.clone(), ids]));
+        }
+    }
+    let succession = &succession[..];
     succession.first()?;
     let anonymous = Renaming::new(succession, |old, new| [(old, "#"), (new, "#")]);
     let actual = Renaming::new(succession, |_, new| [(new, new)]).groups(&actual);
@@ -372,11 +394,15 @@ pub(crate) fn find(
             }
         }
     }
+    differences.retain(|difference| !moved.iter().any(|service| service.explains(difference)));
+    let moves = moved.iter().map(|MovedService { name, from, to, .. }| {
+        format!("the Service {name} has moved from {from} to {to}")
+    });
     let replaced = succession.iter().flat_map(|it| {
         it.moves().map(|(old, new)| format!("{0}{new} has replaced {0}{old}", it.stem))
     });
     let parts = Vec::from_iter(
-        replaced.chain(has_new_roles.then(|| "members have changed roles".to_owned())),
+        replaced.chain(moves).chain(has_new_roles.then(|| "members have changed roles".to_owned())),
     );
     (!parts.is_empty()).then(|| Failover { description: parts.join(", "), differences })
 }

@@ -87,17 +87,37 @@ impl<'a> Namespace<'a> {
 
     /// Returns the uid of the custom resource or other object that owns a pod's workload.
     pub fn root_owner(self, pod: &Value) -> String {
-        let mut owner = &pod["metadata"]["ownerReferences"][0];
+        text(self.workload(pod), "/metadata/ownerReferences/0/uid").to_owned()
+    }
+
+    /// Returns the Deployment or other workload of a pod, or else the pod itself.
+    fn workload<'b>(self, pod: &'b Value) -> &'b Value
+    where
+        'a: 'b,
+    {
+        let mut object = pod;
         for _ in 0..OWNERS_MAX {
+            let owner = &object["metadata"]["ownerReferences"][0];
             let resource = format!("{}s", text(owner, "/kind").to_lowercase());
             let is_workload = owner["apiVersion"] == "apps/v1";
             let Some(workload) = self.get(&resource, text(owner, "/name")).filter(|_| is_workload)
             else {
                 break;
             };
-            owner = &workload["metadata"]["ownerReferences"][0];
+            object = workload;
         }
-        text(owner, "/uid").to_owned()
+        object
+    }
+
+    /// Returns the workload behind a Service, if the Service selects only ready pods of that workload and serves them.
+    pub fn backend(self, name: &str) -> Option<&'a Value> {
+        let service = self.get("services", name).filter(|it| selector(it).next().is_some())?;
+        let pods = self.list("pods").filter(|pod| mismatches(service, pod.value()) == 0);
+        let pods = Vec::from_iter(pods);
+        let workload = self.workload(pods.first()?.value());
+        let is_whole =
+            pods.iter().all(|pod| is_ready(pod) && self.workload(pod.value()) == workload);
+        (is_whole && !self.ready_addresses(name).is_empty()).then_some(workload)
     }
 
     /// Returns a ready pod that could serve in place of `former`, whose root owner is `owner`.
