@@ -15,7 +15,8 @@ fn output_has_no_colours_without_a_terminal() {
 
 #[test]
 fn outcome_of_a_newer_format_is_not_overwritten() {
-    let (path, text) = (concat!(env!("CARGO_TARGET_TMPDIR"), "/newer.json"), r#"{"format": 2}"#);
+    let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/newer.json");
+    let text = r#"{"format": 2, "generated_by": "anatomy"}"#;
     std::fs::write(path, text).expect("a file");
     assert_rejected(&["run", "quiet-etcd", "--json", path], &["format 2, which is newer"]);
     assert_eq!(std::fs::read_to_string(path).expect("the file"), text);
@@ -110,7 +111,7 @@ fn sweep_does_not_overwrite_a_file_of_another_format() {
     let out = path.to_string_lossy();
     assert_rejected(
         &["sweep", "monzo-2017", "--seeds", "0..1", "--out", &out],
-        &["line 1", "not a result from a sweep"],
+        &["--out", "refusing to overwrite"],
     );
     assert_eq!(std::fs::read_to_string(&path).expect("the file"), "notes\n");
     std::fs::remove_file(&path).expect("the file");
