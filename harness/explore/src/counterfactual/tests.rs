@@ -6,8 +6,9 @@ use proptest::prelude::*;
 
 use super::windows::WindowSearch;
 use super::*;
-use crate::explain::Plan;
-use crate::fixtures::counterfactual::{explained, explained_by, stand_in, stand_in_with_an_order};
+use crate::fixtures::counterfactual::{
+    explained, explained_by, stand_in, stand_in_with_an_order, thorough,
+};
 use crate::fixtures::monzo;
 use crate::runs::RunSummary;
 use crate::sweep::RunKey;
@@ -182,7 +183,6 @@ fn forbidden_counterfactuals_are_listed_and_not_run() {
         source.text += &format!("\n[[constraint]]\nforbid = {forbid}\n");
     }
     let scenario = Arc::new(source.parse().expect("a valid scenario"));
-    let thorough = |plan: &mut Plan| (plan.pairs, plan.timing) = (2, true);
     let explanation = explained_by(scenario.clone(), allowed, thorough);
     assert!(explanation.but_for.iter().all(|one| one.factor != "etcd-upgrade"));
     assert!(explanation.necessity.iter().all(|one| one.factor != "etcd-upgrade"));
