@@ -252,6 +252,30 @@ fn service_may_move_to_a_standby_with_another_name_but_not_to_another_applicatio
 }
 
 #[test]
+fn replay_or_shard_that_tests_less_than_asked_does_not_pass() {
+    if !can_run_python() {
+        return;
+    }
+    let test = |options: &str| {
+        shell(&format!("anatomy test --timeout 10s {options} -- python3 python/reads_first.py"))
+    };
+    let (present, gone) =
+        ("kill@POST configmaps/default/child", "kill@POST configmaps/default/old");
+    test(&format!("--replay '{present}'")).assert(0, &["no violation"]);
+    for schedule in [
+        gone.to_owned(),
+        format!("{present}, {gone}"),
+        format!("{gone}, {present}"),
+        format!("{present}, {present}#9"),
+    ] {
+        test(&format!("--replay '{schedule}'")).assert(1, &["was not injected"]);
+    }
+    for options in ["--shard 2/3", "--shard 9/10 --through env"] {
+        test(&format!("--schedules 2 {options}")).assert(2, &["this shard is empty"]);
+    }
+}
+
+#[test]
 fn wrong_use_names_its_cause() {
     if !can_run() {
         return;

@@ -27,6 +27,21 @@ fn writes_of_an_operator_and_of_its_stub_stay_private() {
 }
 
 #[test]
+fn writes_of_a_control_plane_binary_stay_private() {
+    if !can_run_python() {
+        return;
+    }
+    // As a part of the cluster, it fails the run and so shows its last lines.
+    let script = r#"#!/bin/sh\necho changed >$OUT/state\n[ \$1 = --version ] && echo Kubernetes v1.35.0 || echo has \$(cat $OUT/state)\n"#;
+    let line = format!(
+        r#"{SETUP} && echo mine >state && printf "{script}" >scheduler && chmod +x scheduler
+        {TEST} --replay '' --program kube-scheduler=./scheduler -- sh -c '{PROGRAM}'
+        echo left: $(cat state)"#
+    );
+    shell(&line).assert(0, &["has changed", "left: mine"]);
+}
+
+#[test]
 fn files_outlast_a_restart_of_the_operator_but_its_temporary_ones_do_not() {
     if !can_run_python() {
         return;
