@@ -9,7 +9,7 @@ use super::requests;
 use crate::search::Violation;
 
 pub(crate) const NAME: &str = "reaction";
-pub(super) const RULE: &str = "An operator binary writes something after the workload has begun.";
+pub(super) const RULE: &str = "An operator binary writes something after the workload has begun, unless it is a command with webhooks.";
 
 #[derive(Clone, Default, Deserialize, Serialize)]
 pub(crate) struct Reaction;
@@ -21,8 +21,11 @@ impl Check for Reaction {
 
     fn after_run(&self, run: &Finished<'_>) -> Option<Violation> {
         let Finished { case, result, evidence, .. } = *run;
+        // A command with webhooks can do all of its work in their responses.
+        let must_write =
+            case.hosting.is_deployed() || (case.hosting.is_real() && !case.has_webhooks());
         let applies = run.purpose == Purpose::First
-            && case.hosting.is_real()
+            && must_write
             && case.has(requests::NAME)
             && !case.is_shortened;
         if !applies
