@@ -133,6 +133,8 @@ fn html(report: &Report) -> (Vec<String>, String) {
                 title += &text(&part);
             }
             html5gum::Token::String(_) | html5gum::Token::Doctype(_) => {}
+            // The mark is the only comment, and precedes all tags.
+            html5gum::Token::Comment(_) if markup.is_empty() => {}
             other => panic!("{other:?}"),
         }
     }
