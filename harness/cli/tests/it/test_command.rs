@@ -223,6 +223,10 @@ fn kustomization_gives_what_kustomize_would_build_or_an_error() {
     };
     // kubebuilder generates this key with only comments below it, and kustomize leaves out local objects.
     test("--install", "", "patches:\n# - path: p.yaml").assert(2, &[". has no objects"]);
+    test("--install", "commonLabels: {}", "").assert(2, &[". has no objects"]);
+    for bases in ["bases: other", "bases: [{path: other}]"] {
+        test("--install", "", bases).assert(2, &["`bases` must be a list of paths"]);
+    }
     for (option, key, value) in [
         ("--install", "patches", "[{path: p.yaml}]"),
         ("--install", "namespace", "system"),

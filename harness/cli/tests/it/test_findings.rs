@@ -144,9 +144,11 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
     };
     assert_eq!([&first["notes"], &changed["notes"]], [&Value::Array(Vec::new()); 2]);
     let notes = second["notes"].to_string();
-    for part in
-        ["and 1 passed schedule;", "other than `steps_merged.py`", "time ran out after 2 schedules"]
-    {
+    for part in [
+        "and 1 passed schedule;",
+        "an inherited environment variable",
+        "time ran out after 2 schedules",
+    ] {
         assert!(notes.contains(part), "{notes}");
     }
 }
@@ -243,16 +245,15 @@ fn command_that_cannot_reach_its_pod_warns_first_and_an_image_reaches_it() {
 }
 
 #[test]
-fn operator_that_ignores_its_workload_fails_as_an_image_and_warns_as_a_command() {
+fn operator_that_ignores_its_workload_fails_unless_that_check_is_skipped() {
     if !can_run_python() {
         return;
     }
     let test = "anatomy test --apply manifests/wish-1.yaml --timeout 30s --schedules 0";
     let program = "python3 -B -c \"import time; from python.api import *; call('GET', MAPS); time.sleep(1e6)\"";
-    shell(&format!("{test} -- {program}")).assert(
-        0,
-        &["warning: in the baseline, the operator writes nothing after workload step 1"],
-    );
+    shell(&format!("{test} -- {program}"))
+        .assert(1, &["writes nothing in response to the workload"]);
+    shell(&format!("{test} --skip-check reaction -- {program}")).assert(0, &["no violation"]);
     let image = shlex::try_quote(program).expect("no NUL");
     shell(&format!("{test} --install pods/administrator.yaml --image {image}"))
         .assert(1, &["writes nothing in response to the workload", "--skip-check reaction"]);
@@ -296,8 +297,7 @@ time.sleep(1e6)
     let role =
         "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: a b}}";
     let setup = format!(r#"cd "$OUT"; echo '{program}' >p.py; echo '{role}' >r.yaml"#);
-    let test =
-        "anatomy test --apply r.yaml --timeout 1m --faults server-error --schedules 1 --json";
+    let test = "anatomy test --apply r.yaml --skip-check reaction --timeout 1m --faults server-error --schedules 1 --json";
     let failure = &shell(&format!("{setup}; {test} -- python3 p.py")).json()["failure"];
     assert_eq!(failure["schedule"], "server-error@POST clusterroles/edit,%20%20and%20view");
     let replay = failure["command"].as_str().expect("a command");

@@ -191,13 +191,14 @@ fn container_does_not_see_the_clusters_of_the_user_of_this_machine() {
 
 #[test]
 #[ignore = "slow"]
-fn file_of_an_earlier_run_is_named_as_a_cause_and_a_container_leaves_none() {
+fn file_of_an_earlier_run_is_named_as_a_cause_and_namespaces_leave_none() {
     if !requires("kubectl") || !can_run() {
         return;
     }
     let test = "cp pods/*.yaml $OUT && cd $OUT && anatomy test --timeout 10s --replay ''";
     let program = "sh -c 'test -e made || kubectl create --validate=false -f red.yaml; touch made; exec sleep 100000'";
-    shell(&format!("{test} -- {program}"))
+    shell(&format!("{test} -- {program} && test ! -e made")).assert(0, &["no violation"]);
+    shell(&format!("{test} --without-namespaces -- {program}"))
         .assert(1, &["is missing", "run passed; a file that one run leaves outside TMPDIR"]);
     let deployed = format!("--install plain.yaml --install editor.yaml --image \"{program}\"");
     shell(&format!("{test} {deployed} && test ! -e made")).assert(0, &["no violation"]);

@@ -42,7 +42,7 @@ fn time_that_is_over_ends_the_runs_without_faults_and_is_no_success() {
         return;
     }
     // Each run starts the program once.
-    let line = r#"anatomy test --max-time 1ms --timeout 10s -- sh -c "echo >> $OUT/runs; exec python3 -B python/reads_first.py"
+    let line = r#"anatomy test --max-time 1ms --timeout 10s --without-namespaces -- sh -c "echo >> $OUT/runs; exec python3 -B python/reads_first.py"
         echo "status $?, runs $(wc -l < "$OUT/runs")""#;
     shell(line).assert(0, &["time ran out during the baseline runs", "status 2, runs 1\n"]);
 }

@@ -56,6 +56,10 @@ impl Children {
 }
 
 impl Hosting for Children {
+    fn keeps_files(&self) -> bool {
+        self.warning().is_some()
+    }
+
     fn begin(&self, cluster: &Cluster, case: &Operator) -> Result<Arc<dyn Host>, String> {
         let old = case.old_hosting::<Children>();
         old.map(|it| it.isolation.clone()).transpose()?;

@@ -50,22 +50,33 @@ impl Listing {
         let mut paths = entries(&path).map_err(|error| format!("cannot read {name}: {error}"))?;
         paths.retain(|path| Some(path) != file.as_ref());
         if let Some(file) = file.filter(|_| follows) {
-            let is_set =
-                |it: &Value| !it.is_null() && it.as_array().is_none_or(|it| !it.is_empty());
             let keys = settings.as_object().into_iter().flatten();
             let idle =
-                keys.filter(|(key, value)| is_set(value) && !PLAIN_KEYS.contains(&key.as_str()));
+                keys.filter(|(key, value)| !is_empty(value) && !PLAIN_KEYS.contains(&key.as_str()));
             self.warnings.extend(idle.map(|(key, _)| {
                 format!(
                     "{}: `{key}` has no effect; install the output of `kustomize build`",
                     file.display()
                 )
             }));
-            let lists =
-                ["resources", "bases"].into_iter().filter_map(|key| settings[key].as_array());
-            paths = lists.flatten().filter_map(Value::as_str).map(|it| path.join(it)).collect();
+            paths.clear();
+            for key in ["resources", "bases"] {
+                let names: Option<Vec<String>> = serde_json::from_value(settings[key].clone())
+                    .map_err(|_| format!("{}: `{key}` must be a list of paths", file.display()))?;
+                paths.extend(names.into_iter().flatten().map(|name| path.join(name)));
+            }
         }
         paths.into_iter().try_for_each(|path| self.add(path, follows, depth + 1))
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+        Value::Bool(_) | Value::Number(_) => false,
     }
 }
 

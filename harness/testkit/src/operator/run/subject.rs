@@ -367,6 +367,6 @@ impl Operator {
 
     /// Returns whether a run can see the files that an earlier one has written.
     pub(crate) fn keeps_files(&self) -> bool {
-        self.hosting.is_real() && !self.hosting.is_deployed()
+        self.hosting.keeps_files()
     }
 }

@@ -27,6 +27,11 @@ pub(crate) trait Hosting: Any + Send + Sync {
         false
     }
 
+    /// Returns whether the operator's writes reach the real machine, where the next run finds them.
+    fn keeps_files(&self) -> bool {
+        false
+    }
+
     /// Returns what the kubelets start for such an operator. An error fails the run.
     fn images(&self, _: &Operator, _: &Settings) -> Result<Option<Images>, String> {
         Ok(None)
