@@ -123,7 +123,7 @@ fn finding_gets_a_role_and_a_fix_and_the_check_follows_the_manifests() {
     let edits = Vec::from_iter(edits.iter().map(|it| json!([it["service"], it["text"]])));
     assert_eq!(edits, [json!(["api", "replicas: 2"])]);
     assert!(folder.read(finding["file"].as_str().expect("a path")).contains("embeds a copy"));
-    assert!(folder.read("junit.xml").contains(r#"tests="2" failures="1""#));
+    assert!(folder.read("junit.xml").contains(r#"tests="2" skipped="0" failures="1""#));
 
     let same = search(&folder, &format!("{drains} --against weak"), "same", 0);
     assert_eq!(same["weaknesses"][0]["status"], "still-failing");

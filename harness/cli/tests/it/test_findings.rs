@@ -126,7 +126,7 @@ fn each_finding_is_a_case_of_junit_and_a_section_of_the_page() {
     for part in ["<h1>1 new finding</h1>", "Baseline run", "first difference", "&lt;b&gt;"] {
         assert!(page.contains(part), "{part:?} is not in {page}");
     }
-    assert!(replaced.contains(r#"<error type="usage""#), "{replaced}");
+    assert!(replaced.contains(r#" type="usage">"#), "{replaced}");
 }
 
 #[test]

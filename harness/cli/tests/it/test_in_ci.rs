@@ -29,8 +29,8 @@ END
         "the program is killed after POST configmaps/default/a",
         "\nthe test was interrupted by SIGTERM\n",
         "\"verdict\": \"failed\",\n  \"interrupted\": \"SIGTERM\"",
-        r#"<error type="interrupted""#,
-        r#"<failure type="end-state""#,
+        r#" type="interrupted">"#,
+        r#" type="end-state">"#,
         " new finding",
     ];
     shell(&line).assert(0, &parts);
@@ -144,7 +144,7 @@ fn sighup_writes_the_results_unless_it_is_ignored() {
             wait $!; echo "status $?"; cat r.json r.xml"#
         );
         let key = format!(r#""interrupted": "{name}""#);
-        shell(&line).assert(0, &[status, &key, r#"<error type="interrupted""#]);
+        shell(&line).assert(0, &[status, &key, r#" type="interrupted">"#]);
     }
 }
 

@@ -1,44 +1,68 @@
 //! Writes JUnit XML, for `test` and `interactions`.
 
-use harness_scenario::escape;
-use harness_scenario::mark::COMMENT;
+use std::time::Duration;
+
+use harness_scenario::{escape, mark};
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 /// The number of bytes at each end of a text that a case keeps. GitLab reads no file above 30 MB.
 const TEXT_END_MAX: usize = 64 << 10;
 
-/// A case: its name, its element, the attributes of that, and its text.
-pub struct Case(pub String, pub &'static str, pub String, pub String);
+/// A test case.
+pub struct Case(TestCase);
 
-/// Returns the text by which a command recognises its own file.
+impl Case {
+    pub fn passed(name: &str, output: &str) -> Self {
+        let mut case = TestCase::new(visible(name), TestCaseStatus::success());
+        case.set_system_out(visible(&ends(output)));
+        Case(case)
+    }
+
+    pub fn failed(name: &str, message: &str, text: &str) -> Self {
+        Case::new(name, TestCaseStatus::non_success(NonSuccessKind::Failure), message, text)
+    }
+
+    /// Returns a case that has no verdict, because it could not run to its end.
+    pub fn error(name: &str, message: &str, text: &str) -> Self {
+        Case::new(name, TestCaseStatus::non_success(NonSuccessKind::Error), message, text)
+    }
+
+    pub fn skipped(name: &str, message: &str, text: &str) -> Self {
+        Case::new(name, TestCaseStatus::skipped(), message, text)
+    }
+
+    /// Sets the `type` of a failure or an error.
+    pub fn of_type(mut self, name: &str) -> Self {
+        self.0.status.set_type(visible(name));
+        self
+    }
+
+    fn new(name: &str, mut status: TestCaseStatus, message: &str, text: &str) -> Self {
+        status.set_message(visible(message)).set_description(visible(&ends(text)));
+        Case(TestCase::new(visible(name), status))
+    }
+}
+
+/// Returns the text by which a command tells its own file from that of the other command.
 pub fn opening_tag(name: &str) -> String {
     format!(r#"<testsuite name="{name}""#)
 }
 
-pub fn suite(name: &str, cases: &[Case], seconds: f64) -> String {
-    let tag = opening_tag(name);
-    let [failures, errors, skipped] = ["failure", "error", "skipped"]
-        .map(|element| cases.iter().filter(|it| it.1 == element).count());
-    let totals = format!(r#"tests="{}" failures="{failures}" errors="{errors}""#, cases.len());
-    let time = seconds / cases.len() as f64;
-    let cases = cases.iter().map(|Case(name, element, attributes, text)| {
-        let (name, text) = (xml(name), xml(&ends(text)));
-        format!(
-            r#"    <testcase classname="anatomy" name="{name}" time="{time:.3}">
-      <{element}{attributes}>{text}</{element}>
-    </testcase>
-"#
-        )
-    });
-    format!(
-        r#"<?xml version="1.0" encoding="UTF-8"?>
-{COMMENT}
-<testsuites {totals} time="{seconds:.3}">
-  {tag} {totals} skipped="{skipped}" time="{seconds:.3}">
-{}  </testsuite>
-</testsuites>
-"#,
-        cases.collect::<String>()
-    )
+/// Returns a document with one suite, whose cases share its time equally.
+pub fn suite(name: &str, cases: Vec<Case>, seconds: f64) -> String {
+    let time = Duration::from_secs_f64(seconds);
+    let time_per_case = time.div_f64(cases.len().max(1) as f64);
+    let mut suite = TestSuite::new(name);
+    suite.set_time(time);
+    for Case(mut case) in cases {
+        case.set_classname("anatomy").set_time(time_per_case);
+        suite.add_test_case(case);
+    }
+    let mut report = Report::unnamed();
+    report.set_time(time).add_test_suite(suite);
+    let xml = report.to_string().expect("a write to memory succeeds");
+    // Nothing may precede the XML declaration.
+    xml.replacen('\n', &format!("\n{}\n", mark::COMMENT), 1)
 }
 
 /// Leaves out the middle of a long text.
@@ -54,10 +78,26 @@ fn ends(text: &str) -> String {
     }
 }
 
-pub fn xml(text: &str) -> String {
-    let text: String =
-        text.chars().map(|c| if c == '\n' { c } else { escape::visible(c) }).collect();
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+/// Shows control characters, which `quick_junit` would drop together with the text after an escape.
+fn visible(text: &str) -> String {
+    text.chars().map(|c| if c == '\n' { c } else { escape::visible(c) }).collect()
+}
+
+#[test]
+fn document_is_marked_and_keeps_any_text() {
+    let text = "a <b> & \"c\"\n\u{1b}]0 ]]>";
+    let cases =
+        vec![Case::failed("<one>", "why", text).of_type("check"), Case::passed("two", text)];
+    let xml = suite("anatomy test", cases, 1.0);
+    assert!(mark::is_in(xml.as_bytes()) && xml.contains(&opening_tag("anatomy test")), "{xml}");
+    let document = roxmltree::Document::parse(&xml).expect(&xml);
+    let find = |tag| document.descendants().find(|node| node.has_tag_name(tag)).expect(tag);
+    assert_eq!(find("testsuite").attribute("failures"), Some("1"));
+    assert_eq!(find("testcase").attribute("name"), Some("<one>"));
+    assert_eq!(find("failure").attribute("type"), Some("check"));
+    for tag in ["failure", "system-out"] {
+        assert_eq!(find(tag).text(), Some("a <b> & \"c\"\n␛]0 ]]>"));
+    }
 }
 
 #[test]

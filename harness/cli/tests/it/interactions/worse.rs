@@ -52,7 +52,7 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     assert_eq!(result["workloads"][0]["shares_node"], false);
     assert_eq!(result["workloads"][1]["verdict"], "unreached");
     let junit = shop.folder.read("junit.xml");
-    assert!(junit.contains(r#"tests="3" failures="1" errors="0" skipped="1""#), "{junit}");
+    assert!(junit.contains(r#"tests="3" skipped="1" failures="1" errors="0""#), "{junit}");
     let markdown = shop.folder.read("comment.md");
     assert!(
         markdown.contains(r"| batch | \- | \- | \- | \- | unchecked: not called |"),

@@ -9,7 +9,7 @@ use harness_report::terminal::counted;
 use harness_scenario::{Source, mark};
 
 use super::args::InteractionsArgs;
-use crate::cli::commands::junit::{self, Case, xml};
+use crate::cli::commands::junit::{self, Case};
 use crate::cli::error::CliError;
 use crate::cli::output;
 
@@ -105,27 +105,27 @@ fn read_earlier(
 pub fn junit(found: &Interactions, seconds: f64) -> String {
     let name = |title: &str| format!("{}: {title}", found.scenario);
     let page = anstream::adapter::strip_str(&render::terminal(found)).to_string();
-    let mut cases = vec![Case(name("search"), "system-out", String::new(), page)];
+    let mut cases = vec![Case::passed(&name("search"), &page)];
     for it in &found.weaknesses {
-        cases.push(case(name(&it.case.title), it.status, render::plain(it)));
+        cases.push(case(&name(&it.case.title), it.status, &render::plain(it)));
     }
     for it in found.earlier_only() {
-        cases.push(case(name(&it.case.title), Some(it.status), render::recheck(it)));
+        cases.push(case(&name(&it.case.title), Some(it.status), &render::recheck(it)));
     }
     if let Some(why) = found.inconclusive() {
-        cases.push(case(name("screening"), Some(Status::Inconclusive), why.clone()));
+        cases.push(case(&name("screening"), Some(Status::Inconclusive), why));
     }
-    junit::suite(SUITE, &cases, seconds)
+    junit::suite(SUITE, cases, seconds)
 }
 
-fn case(name: String, status: Option<Status>, text: String) -> Case {
-    if status == Some(Status::Fixed) {
-        return Case(name, "system-out", String::new(), text);
-    }
-    let element = if is_rejected(status) { "failure" } else { "skipped" };
+fn case(name: &str, status: Option<Status>, text: &str) -> Case {
     let label = status.map_or("failing", render::status);
-    let summary = xml(text.lines().next().unwrap_or_default());
-    Case(name, element, format!(r#" message="{label}: {summary}""#), text)
+    let message = format!("{label}: {}", text.lines().next().unwrap_or_default());
+    match status {
+        Some(Status::Fixed) => Case::passed(name, text),
+        _ if is_rejected(status) => Case::failed(name, &message, text),
+        _ => Case::skipped(name, &message, text),
+    }
 }
 
 /// Replaces the reports of an earlier check with the reason why this one has no result, so that CI never shows
@@ -134,10 +134,12 @@ pub fn invalidate_reports(args: &InteractionsArgs, reason: &str) {
     // A pipe must get only one document.
     let is_file = |path: &&Path| path.is_file() && !path.is_symlink();
     if let Some(path) = args.junit.as_deref().filter(is_file) {
-        let attributes = r#" message="the check did not complete""#.to_owned();
-        let case =
-            Case(format!("{}: search", args.scenario), "error", attributes, reason.to_owned());
-        output::save("--junit", path, junit::suite(SUITE, &[case], 0.0).as_bytes());
+        let case = Case::error(
+            &format!("{}: search", args.scenario),
+            "the check did not complete",
+            reason,
+        );
+        output::save("--junit", path, junit::suite(SUITE, vec![case], 0.0).as_bytes());
     }
     if let Some(path) = args.markdown.as_deref().filter(is_file) {
         let page = mark::markdown(&render::comparison::unfinished(reason));

@@ -9,7 +9,7 @@ use harness_scenario::{escape, mark};
 
 use super::args::InteractionsArgs;
 use super::gate::SUITE;
-use crate::cli::commands::junit::{self, Case, xml};
+use crate::cli::commands::junit::{self, Case};
 use crate::cli::error::CliError;
 use crate::cli::{analysis, output, request};
 
@@ -65,26 +65,20 @@ fn junit(comparison: &Comparison, seconds: f64) -> String {
     for warning in &comparison.warnings {
         page += &format!("\nwarning: {warning}\n");
     }
-    let element = if comparison.broken.is_some() { "failure" } else { "system-out" };
     let name = format!("{}: comparison", comparison.scenario);
-    let mut cases = vec![case(name, element, &render::headline(comparison), page)];
+    let mut cases = vec![match comparison.broken {
+        Some(_) => Case::failed(&name, &render::headline(comparison), &page),
+        None => Case::passed(&name, &page),
+    }];
     for workload in &comparison.workloads {
         let name = format!("{}: workload {}", comparison.scenario, workload.name);
         let text = render::plain(workload);
-        let first_line = text.lines().next().unwrap_or_default().to_owned();
+        let first_line = text.lines().next().unwrap_or_default();
         cases.push(match workload.verdict {
-            Verdict::Worse => case(name, "failure", &first_line, text),
-            Verdict::Ok => case(name, "system-out", "", text),
-            _ => case(name, "skipped", &render::verdict(workload), text),
+            Verdict::Worse => Case::failed(&name, first_line, &text),
+            Verdict::Ok => Case::passed(&name, &text),
+            _ => Case::skipped(&name, &render::verdict(workload), &text),
         });
     }
-    junit::suite(SUITE, &cases, seconds)
-}
-
-fn case(name: String, element: &'static str, message: &str, text: String) -> Case {
-    let attributes = match element {
-        "system-out" => String::new(),
-        _ => format!(r#" message="{}""#, xml(message)),
-    };
-    Case(name, element, attributes, text)
+    junit::suite(SUITE, cases, seconds)
 }
