@@ -121,11 +121,6 @@ impl Selector {
         self.labels.is_empty() && self.fields.is_empty()
     }
 
-    /// Whether the selector has conditions on fields.
-    pub fn has_fields(&self) -> bool {
-        !self.fields.is_empty()
-    }
-
     /// Whether all conditions hold.
     pub fn matches(&self, object: &Value) -> bool {
         self.matches_labels(&object["metadata"]["labels"])

@@ -59,7 +59,7 @@ impl Cause {
     }
 
     /// The field repeats a value that must be unique.
-    pub fn duplicate(field: impl Into<String>, value: &Value) -> Self {
+    pub(crate) fn duplicate(field: impl Into<String>, value: &Value) -> Self {
         Cause::new("FieldValueDuplicate", field, format!("Duplicate value: {value}"))
     }
 

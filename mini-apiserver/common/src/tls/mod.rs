@@ -11,13 +11,11 @@ mod handshake;
 mod key_pair;
 mod roots;
 mod server;
-#[doc(hidden)]
 pub mod x509;
 
 pub use authority::Authority;
 pub use client::Connector;
 pub use key_pair::{Error, KeyPair};
-#[doc(hidden)]
 pub use key_pair::{read_key, without_mark};
 pub use roots::{Purpose, Roots};
 pub use server::{Acceptor, Chain, serve};

@@ -92,7 +92,7 @@ impl<'a> Merged<'a> {
     }
 
     /// Returns the fields that pruning keeps for the owners in some versions.
-    pub fn owned(&self, has_version: impl Fn(&str) -> bool) -> FieldSet {
+    pub(crate) fn owned(&self, has_version: impl Fn(&str) -> bool) -> FieldSet {
         // No entry has the name, but `metadata` must outlast its last owned field.
         let mut owned = FieldSet::from_json(json!({ "f:metadata": { "f:name": {} } }));
         let entries = self.others.iter().chain([&self.entry]);

@@ -31,7 +31,7 @@ impl<'a> Shape<'a> {
     }
 
     /// Returns the type; `None` if the schema does not describe the value.
-    pub fn ty(self) -> Option<&'a Type> {
+    pub(crate) fn ty(self) -> Option<&'a Type> {
         self.ty
     }
 

@@ -197,7 +197,7 @@ pub(crate) fn variable_name(text: &str) -> Vec<String> {
 }
 
 /// The name of a container port.
-pub fn port_name(text: &str) -> Vec<String> {
+pub(crate) fn port_name(text: &str) -> Vec<String> {
     let is_known = |byte: u8| is_lower(byte) || byte == b'-';
     let rules = [
         (text.len() <= 15, "must be no more than 15 characters"),
