@@ -48,7 +48,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # `api` reads the last release, and `install` clones the checkout.
+          # `install` and `tutorial` clone the checkout.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       # The weekly run checks all random scenarios, and the others a part.
@@ -87,7 +87,7 @@ jobs:
         with:
           merge-multiple: true
       - run: sha256sum anatomy-*.tar.gz >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See docs/upgrading.md." anatomy-*.tar.gz SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." anatomy-*.tar.gz SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
