@@ -74,7 +74,7 @@ fn controller_repeats_under_chaos() {
                 .await;
             Ok(())
         });
-        sim.chaos("operator", Chaos::ALL);
+        sim.chaos("operator", Chaos::ANY);
         sleep(secs(40)).await;
         Ok(sim.events().iter().filter(|event| event.message == "reconciled").count())
     });

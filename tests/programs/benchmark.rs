@@ -1,6 +1,7 @@
 //! Compares a PostgreSQL test in `sim()` with the same test on a real server, and measures a search.
 //!
 //! `cargo bench -p example-programs -- [test] [search]`. CPU times include all child processes.
+#![allow(unsafe_code, reason = "calls C functions")]
 #![expect(clippy::disallowed_methods, reason = "measures real processes")]
 
 use std::net::TcpListener;

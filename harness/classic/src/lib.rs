@@ -1,4 +1,4 @@
-//! Implements `harness-env` with `turmoil::Sim`, as a second engine.
+//! Internal to anatomy, without a stable API: a second engine for `harness-env`, on `turmoil::Sim`.
 //!
 //! Tests run one program on this engine and on `harness-sim` and compare the results. Benchmarks
 //! time both. The differences from `harness-sim` are those of turmoil:

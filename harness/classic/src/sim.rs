@@ -219,7 +219,6 @@ impl Sim {
 }
 
 /// Adds a host to the caller's own simulation. Each restart loses the data that was not synced.
-#[doc(hidden)]
 pub fn add_host<F>(sim: &mut turmoil::Sim<'_>, name: &str, program: impl Fn(Env) -> F + 'static)
 where
     F: Future<Output = Result<(), String>> + 'static,

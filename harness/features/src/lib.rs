@@ -1,4 +1,4 @@
-//! Has no code: its manifest selects the features that any of the four programs needs.
+//! Internal to anatomy, and without code: its manifest selects the features that any of the four programs needs.
 //!
 //! `cargo install` resolves the features of each package alone. One feature of tokio that differs
 //! would compile tokio, and every crate above it, again for the next program. The test

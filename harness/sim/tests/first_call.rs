@@ -3,6 +3,8 @@
 //!
 //! This program has no test harness, because the harness would make the first call.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 fn main() {
     #[cfg(target_env = "gnu")]
     race::run();

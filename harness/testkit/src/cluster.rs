@@ -8,7 +8,7 @@ pub(crate) use anatomy_cluster::internal::CONTROL_PLANE;
 use anatomy_cluster::internal::{self as layout, APISERVER_PORT, node_name, start};
 use harness_containers::control_plane::{Binary, Role, SECURE_PORT, Server, storage};
 use harness_env::{Env, Lock, WallTime};
-use harness_sim::{Config, MachineSpec, Process, Report, World};
+use harness_sim::{Config, Event, MachineSpec, Process, Report, World};
 use mini_apiserver::cluster::{Description, Program, pod_addresses};
 use mini_apiserver::kubelet::Rule;
 use mini_apiserver::rest_client::Error;
@@ -85,11 +85,12 @@ impl ClusterConfig {
         F: Future<Output = T>,
     {
         let director = |cluster: Cluster| {
-            cluster.world.on_panic(|it| {
-                eprintln!(
-                    "{} on {} panicked at {:?}: {}",
-                    it.process, it.machine, it.at, it.message
-                )
+            cluster.world.on_panic(|panic| {
+                // The test's own panic hook prints that of the director.
+                if panic.process_id.is_some() {
+                    let Event { process, machine, at, message, .. } = panic;
+                    eprintln!("{process} on {machine} panicked at {at:?}: {message}");
+                }
             });
             director(cluster)
         };

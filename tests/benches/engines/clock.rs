@@ -1,5 +1,7 @@
 //! The CPU time of the thread. No engine overrides this clock.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 #![no_main]
 
 #[allow(dead_code, reason = "the target needs only the parsers")]
-#[path = "../../../harness/cluster/src/programs/migrations.rs"]
+#[path = "../../../harness/cluster/src/servers/programs/migrations.rs"]
 mod migrations;
 
 use migrations::{Script, version};

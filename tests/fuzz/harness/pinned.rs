@@ -2,8 +2,11 @@
 
 #![no_main]
 
+#[allow(dead_code, reason = "the target needs only the words")]
+#[path = "../../../harness/cluster/src/model/kinds.rs"]
+mod kinds;
 #[allow(dead_code, reason = "the target needs only the text form")]
-#[path = "../../../harness/cluster/src/search/shared/schedule.rs"]
+#[path = "../../../harness/cluster/src/model/schedule.rs"]
 mod schedule;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

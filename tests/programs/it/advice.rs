@@ -1,5 +1,7 @@
 //! Follows the advice to use `Program::function` for what an in-process host cannot do.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::future::pending;
 use std::path::Path;
 use std::sync::mpsc;

@@ -1,5 +1,7 @@
 //! Functions of the test binary as real processes.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::process::ExitCode;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -161,7 +163,7 @@ fn fault_before_a_file_change_comes_before_it() {
             .schedule(&format!("{fault} worker before its 2nd file change, for 5s"))
             .run(async |sim| {
                 sim.program("worker", Program::function(write_two_files));
-                sim.chaos("worker", Chaos::ALL);
+                sim.chaos("worker", Chaos::ANY);
                 let mut counts = Vec::new();
                 for _ in 0..2 {
                     sleep(secs(4)).await;

@@ -16,7 +16,7 @@ async fn all_three_under_chaos(sim: Sim) -> Result<u64> {
     sim.program("ledger", ledger::ledger());
     for host in ["db", "cache", "ledger"] {
         sim.restart_on_error(host);
-        sim.chaos(host, &[Chaos::ALL, &[Chaos::LostReply]].concat());
+        sim.chaos(host, Chaos::ANY);
     }
     while sim.elapsed() < secs(30) {
         // tokio-postgres numbers prepared statements with a static, so they differ between runs of one process.

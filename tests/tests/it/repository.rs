@@ -88,6 +88,11 @@ fn layer_of_the_simulator_imports_only_from_those_listed_below_it() {
 }
 
 #[test]
+fn layer_of_the_cluster_imports_only_from_those_listed_below_it() {
+    assert_layered("harness/cluster/src/lib.rs", "crate::");
+}
+
+#[test]
 fn driver_and_injector_of_the_search_do_not_import_each_other() {
     assert_layered("harness/cluster/src/search/mod.rs", "crate::search::");
     for file in files(&root().join("harness/cluster/src/search/driver"), ".rs") {
@@ -178,6 +183,16 @@ fn the_four_programs_have_the_same_features() {
     }
 }
 
+#[test]
+fn test_of_a_real_database_compiles_neither_etcd_nor_tonic() {
+    let options =
+        "--edges no-dev --package anatomy-cluster --no-default-features --features programs";
+    let packages = features(options);
+    let has = |name: &str| packages.keys().any(|package| package.split(' ').next() == Some(name));
+    assert!(has("harness-vtime"));
+    assert_eq!(["mini-etcd", "tonic", "prost", "clap"].into_iter().find(|name| has(name)), None);
+}
+
 /// One differing feature recompiles every crate above it.
 #[test]
 fn readme_commands_and_package_tests_share_one_build() {
@@ -222,9 +237,15 @@ fn readme_commands_and_package_tests_share_one_build() {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let top =
-        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", ".ci/README.md", "tests/README.md"]
-            .map(|page| root().join(page));
+    let top = [
+        "README.md",
+        "CHANGELOG.md",
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        ".ci/README.md",
+        "tests/README.md",
+    ]
+    .map(|page| root().join(page));
     top.into_iter().chain(files(&root().join("docs"), ".md")).collect()
 }
 

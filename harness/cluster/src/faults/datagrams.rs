@@ -1,72 +1,67 @@
 //! Duplicated and reordered datagrams.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use harness_sim::Fate;
 
-use super::Lasting;
-use crate::report::Effect;
-use crate::{ActiveFault, Sim, Target};
+use super::active::{ActiveFault, Lasting, faults};
+use crate::hosts::target::Target;
+use crate::state::report::{Effect, Shown, report};
+use crate::state::{self, world};
 
-/// # Datagram faults
-///
-/// They affect the UDP datagrams that `target` sends and receives.
-impl Sim {
-    /// Delivers each datagram twice.
-    #[track_caller]
-    pub fn duplicate_datagrams(self, target: impl Into<Target>) -> ActiveFault {
-        self.disturb_datagrams("duplication", self.checked(target), Fate::Duplicate)
-    }
+/// When each address has last sent or been sent a datagram.
+#[derive(Default)]
+pub(crate) struct Datagrams(RefCell<BTreeMap<IpAddr, Duration>>);
 
-    /// Holds back every other datagram until the next one between the same hosts has overtaken it, or
-    /// the fault ends.
-    #[track_caller]
-    pub fn reorder_datagrams(self, target: impl Into<Target>) -> ActiveFault {
-        self.disturb_datagrams("reordering", self.checked(target), Fate::Reorder)
-    }
+pub(crate) fn duplicate(shown: Shown, target: Target) -> ActiveFault {
+    disturb(shown, "duplication", target, Fate::Duplicate)
+}
 
-    fn disturb_datagrams(self, name: &str, target: Target, fate: Fate) -> ActiveFault {
-        self.observe_datagrams();
-        let entry = self.log(format!("{name} of the datagrams of {target}"), Effect::Known(false));
-        self.activate(entry, Lasting::Datagrams(target, fate))
-    }
+pub(crate) fn reorder(shown: Shown, target: Target) -> ActiveFault {
+    disturb(shown, "reordering", target, Fate::Reorder)
+}
 
-    pub(crate) fn observe_datagrams(self) {
-        self.world.on_datagram(|from, to| {
-            Sim::current().map_or(Fate::Normal, |sim| sim.fate_of([from.ip(), to.ip()]))
-        });
-    }
+fn disturb(shown: Shown, name: &str, target: Target, fate: Fate) -> ActiveFault {
+    observe();
+    let text = format!("{name} of the datagrams of {target}");
+    let entry = report().log(shown, text, Effect::Known(false));
+    faults().activate(entry, Lasting::Datagrams(target, fate))
+}
 
-    fn fate_of(self, ends: [IpAddr; 2]) -> Fate {
-        let state = self.state();
-        state.datagrams.borrow_mut().extend(ends.map(|ip| (ip, self.elapsed())));
-        for (entry, fault) in state.faults.borrow().iter() {
-            if let Lasting::Datagrams(target, fate) = fault
-                && self.addresses_of(target).iter().any(|ip| ends.contains(ip))
-            {
-                self.mark_effective(*entry);
-                return *fate;
-            }
+pub(crate) fn observe() {
+    world().on_datagram(|from, to| fate_of([from.ip(), to.ip()]));
+}
+
+fn fate_of(ends: [IpAddr; 2]) -> Fate {
+    let Some(datagrams) = state::find::<Datagrams>() else { return Fate::Normal };
+    datagrams.0.borrow_mut().extend(ends.map(|ip| (ip, world().now())));
+    let matching = faults().matching(|fault| match fault {
+        Lasting::Datagrams(target, fate) => {
+            addresses(target).iter().any(|ip| ends.contains(ip)).then_some(*fate)
         }
-        Fate::Normal
-    }
+        _ => None,
+    });
+    let Some(&(entry, fate)) = matching.first() else { return Fate::Normal };
+    report().mark_effective(entry);
+    fate
+}
 
-    /// Returns when `target` has last sent or been sent a datagram.
-    pub(crate) fn last_datagram(self, target: &Target) -> Option<Duration> {
-        let state = self.state();
-        let times = state.datagrams.borrow();
-        self.addresses_of(target).iter().filter_map(|ip| times.get(ip)).max().copied()
-    }
+/// Returns when `target` has last sent or been sent a datagram.
+pub(crate) fn last_use(target: &Target) -> Option<Duration> {
+    let datagrams = state::get::<Datagrams>();
+    let times = datagrams.0.borrow();
+    addresses(target).iter().filter_map(|ip| times.get(ip)).max().copied()
+}
 
-    fn addresses_of(self, target: &Target) -> Vec<IpAddr> {
-        let mut hosts = self.hosts_of(target);
-        hosts.retain(|host| target.covers_host(self, host));
-        let mut addresses = Vec::from_iter(hosts.iter().map(|host| self.world.ip(host)));
-        for unit in self.units_of(target) {
-            addresses
-                .push(unit.pod.as_ref().map_or_else(|| self.world.ip(&unit.host), |pod| pod.ip));
-        }
-        addresses
+fn addresses(target: &Target) -> Vec<IpAddr> {
+    let mut hosts = target.hosts();
+    hosts.retain(|host| target.covers_host(host));
+    let mut addresses = Vec::from_iter(hosts.iter().map(|host| world().ip(host)));
+    for unit in target.units() {
+        addresses.push(unit.pod.as_ref().map_or_else(|| world().ip(&unit.host), |pod| pod.ip));
     }
+    addresses
 }

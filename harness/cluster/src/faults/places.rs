@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use harness_sim::{Fault, ProcessFilter, Scope, Side};
 
-use crate::{Sim, Target};
+use crate::hosts::machines::machines;
+use crate::hosts::target::Target;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
@@ -14,7 +15,7 @@ pub(super) struct Place {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
+pub(super) enum Part {
     All,
     Pod(String),
     ExceptPods(BTreeSet<String>),
@@ -67,14 +68,14 @@ impl Path {
 }
 
 /// One of the simulator's faults, limited to parts of its machines.
-pub(crate) struct Scoped {
+pub(super) struct Scoped {
     pub fault: Fault,
     parts: [Part; 2],
 }
 
 /// Identifies a [`Scoped`] among those of one library fault.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
+pub(super) struct Key {
     machines: Vec<String>,
     parts: [Part; 2],
 }
@@ -101,37 +102,32 @@ impl From<Fault> for Scoped {
     }
 }
 
-impl Sim {
-    pub(super) fn places(self, target: &Target) -> Vec<Place> {
-        let mut places = Vec::new();
-        for host in self.hosts_of(target) {
-            let parts = match self.pods_on(target, &host) {
-                Some(pods) => pods.into_iter().map(Part::Pod).collect(),
-                None => vec![Part::All],
-            };
-            places.extend(parts.into_iter().map(|part| Place { host: host.clone(), part }));
-        }
-        places
+pub(super) fn places(target: &Target) -> Vec<Place> {
+    let mut places = Vec::new();
+    for host in target.hosts() {
+        let parts = match pods_on(target, &host) {
+            Some(pods) => pods.into_iter().map(Part::Pod).collect(),
+            None => vec![Part::All],
+        };
+        places.extend(parts.into_iter().map(|part| Place { host: host.clone(), part }));
     }
+    places
+}
 
-    pub(super) fn places_outside(self, target: &Target) -> Vec<Place> {
-        let hosts = self.state().hosts.borrow().clone();
-        let places = hosts.into_iter().filter_map(|host| {
-            let pods = self.pods_on(target, &host)?;
-            Some(Place {
-                host,
-                part: if pods.is_empty() { Part::All } else { Part::ExceptPods(pods) },
-            })
-        });
-        places.collect()
-    }
+pub(super) fn places_outside(target: &Target) -> Vec<Place> {
+    let hosts = machines().names();
+    let places = hosts.into_iter().filter_map(|host| {
+        let pods = pods_on(target, &host)?;
+        Some(Place { host, part: if pods.is_empty() { Part::All } else { Part::ExceptPods(pods) } })
+    });
+    places.collect()
+}
 
-    /// Returns the pods that a target selects on a host, or `None` if it stands for the whole host.
-    fn pods_on(self, target: &Target, host: &str) -> Option<BTreeSet<String>> {
-        if target.covers_host(self, host) {
-            return None;
-        }
-        let units = self.units_of(target).into_iter().filter(|unit| unit.host == host);
-        units.map(|unit| Some(unit.pod.as_ref()?.name.clone())).collect()
+/// Returns the pods that a target selects on a host, or `None` if it stands for the whole host.
+fn pods_on(target: &Target, host: &str) -> Option<BTreeSet<String>> {
+    if target.covers_host(host) {
+        return None;
     }
+    let units = target.units().into_iter().filter(|unit| unit.host == host);
+    units.map(|unit| Some(unit.pod.as_ref()?.name.clone())).collect()
 }

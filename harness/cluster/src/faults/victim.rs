@@ -3,17 +3,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use harness_sim::Exit;
+use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 
-use crate::hosts::TEST_HOST;
-use crate::unit::Unit;
-use crate::{Sim, Target};
-
-pub(crate) type Undo = Box<dyn FnOnce()>;
+use super::active::Undo;
+use super::{datagrams, machine, network, process};
+use crate::hosts::target::Target;
+use crate::hosts::unit::Unit;
+use crate::hosts::units::units;
+use crate::hosts::user_code::user_code;
+use crate::model::kinds::Action;
+use crate::model::naming::TEST_HOST;
+use crate::state::report::Shown;
+use crate::state::timeline::timeline;
 
 /// The default of Kubernetes.
 const GRACE: Duration = Duration::from_secs(30);
+/// The faults of chaos differ for each seed, so snapshots leave them out.
+const SHOWN: Shown = Shown::OnFailure;
 
 /// The part of a target that one fault hits.
 #[derive(Clone)]
@@ -29,57 +36,46 @@ pub(crate) struct Request {
     pub server: Target,
 }
 
-/// A kind of [`Chaos`](crate::Chaos) with its parameters. Random chaos draws them, and a search fixes them.
-pub(crate) enum Injected {
-    Kill,
-    Terminate,
-    Pause,
-    PowerLoss,
-    Partition,
-    /// Without a request, the replies of all hosts get lost.
-    LostReply(Option<Request>),
-    Latency(Duration),
-    PacketLoss {
-        rate: f64,
-    },
-    ClockSkew {
-        seconds: f64,
-    },
-    SlowDisk(Duration),
-    PartialPartition(Target, Direction),
-    ConnectionReset,
-    DnsFailure,
-    DuplicateDatagrams,
-    ReorderDatagrams,
-    FullDisk,
+/// An action with its parameters. Each action reads only those that apply to it.
+pub(crate) struct Injection {
+    pub action: Action,
+    /// The other side of a partial partition.
+    pub peer: Option<Target>,
+    /// The request whose reply gets lost. Without one, the replies of all hosts do.
+    pub request: Option<Request>,
+    pub delay: Duration,
+    pub loss_rate: f64,
+    pub skew_seconds: f64,
 }
 
-/// The packets that a partial partition drops, as seen from its victim.
-#[derive(Clone, Copy)]
-pub(crate) enum Direction {
-    Both,
-    Outgoing,
-    Incoming,
+impl Injection {
+    /// A search injects each action like this. Random chaos draws weaker parameters.
+    pub fn at_full_strength(action: Action) -> Self {
+        Injection {
+            action,
+            peer: None,
+            request: None,
+            delay: Duration::from_secs(1),
+            loss_rate: 0.5,
+            skew_seconds: 30.0,
+        }
+    }
 }
 
 impl Victim {
     /// Returns the victim that contains `unit`, which `target` has to cover.
-    fn of(sim: Sim, target: &Target, unit: &Unit) -> Self {
-        match target.covers_host(sim, &unit.host) {
-            true => Victim::host(&unit.host),
-            false => Victim {
-                host: unit.host.clone(),
-                programs: Target::of(unit),
-                is_pod: unit.pod.is_some(),
-            },
+    fn of(target: &Target, unit: &Unit) -> Self {
+        if target.covers_host(&unit.host) {
+            return Victim::host(&unit.host);
         }
+        Victim { host: unit.host.clone(), programs: Target::of(unit), is_pod: unit.pod.is_some() }
     }
 
     /// Returns the victim that contains a process, if `target` covers it.
-    pub fn of_process(sim: Sim, target: &Target, process: usize) -> Option<Self> {
-        match sim.unit_of(process) {
-            Some(unit) => target.covers(sim, &unit).then(|| Victim::of(sim, target, &unit)),
-            None => target.covers_host(sim, TEST_HOST).then(|| Victim::host(TEST_HOST)),
+    pub fn of_process(target: &Target, process: ProcessId) -> Option<Self> {
+        match units().of(process) {
+            Some(unit) => target.covers(&unit).then(|| Victim::of(target, &unit)),
+            None => target.covers_host(TEST_HOST).then(|| Victim::host(TEST_HOST)),
         }
     }
 
@@ -88,13 +84,18 @@ impl Victim {
     }
 
     /// Returns the victims on one of the target's hosts.
-    pub fn all_on(sim: Sim, target: &Target, host: &str) -> Vec<Victim> {
-        if target.covers_host(sim, host) {
+    pub fn all_on(target: &Target, host: &str) -> Vec<Victim> {
+        if target.covers_host(host) {
             return vec![Victim::host(host)];
         }
-        let units = sim.units_of(target).into_iter().filter(|unit| unit.host == host);
-        let by_label = units.map(|unit| (unit.label(), Victim::of(sim, target, &unit)));
+        let units = target.units().into_iter().filter(|unit| unit.host == host);
+        let by_label = units.map(|unit| (unit.label(), Victim::of(target, &unit)));
         BTreeMap::from_iter(by_label).into_values().collect()
+    }
+
+    /// Returns its name in a schedule.
+    pub fn name(&self) -> String {
+        self.programs.to_string()
     }
 
     /// Returns what a network fault applies to.
@@ -102,76 +103,75 @@ impl Victim {
         if self.is_pod { self.programs.clone() } else { Target::from(&self.host) }
     }
 
-    pub fn inject(self, sim: Sim, injected: Injected) -> Undo {
-        let sim = Sim { is_detail: true, ..sim };
-        sim.state().messages.borrow_mut().mark_fault(sim.elapsed());
-        let network = self.network();
+    pub fn inject(self, injection: Injection) -> Undo {
+        timeline().mark_fault();
+        let Injection { action, peer, request, delay, loss_rate, skew_seconds } = injection;
+        let peer = || peer.expect("a partial partition has a peer");
+        let own = self.network();
         let Victim { host, programs, .. } = self;
-        let fault = match injected {
-            Injected::Kill => return sim.kill_for_a_while(programs),
-            Injected::Terminate => return sim.terminate_for_a_while(programs, GRACE),
-            Injected::Pause => return sim.pause_for_a_while(programs),
-            Injected::PowerLoss => return sim.power_off_for_a_while(host),
-            Injected::LostReply(request) => {
-                let Request { client, server } =
-                    request.unwrap_or(Request { client: network, server: sim.all_hosts() });
-                let partition = sim.partition_one_way(&server, &client);
-                return Box::new(move || {
-                    // Otherwise TCP would retransmit the reply.
-                    sim.reset_connections(client, server);
-                    partition.end();
-                });
+        let fault = match action {
+            Action::Kill => return process::kill_for_a_while(SHOWN, programs),
+            Action::Terminate => return process::terminate_for_a_while(SHOWN, programs, GRACE),
+            Action::Pause => return process::pause_for_a_while(SHOWN, programs),
+            Action::PowerOff => return process::power_off_for_a_while(SHOWN, host),
+            Action::LoseReply => {
+                let any = Request { client: own, server: Target::all_hosts() };
+                return lose_reply(request.unwrap_or(any));
             }
-            Injected::Partition => sim.isolate(network),
-            Injected::Latency(delay) => sim.latency(network, sim.all_hosts(), delay),
-            Injected::PacketLoss { rate } => sim.packet_loss(network, sim.all_hosts(), rate),
-            Injected::ClockSkew { seconds } => sim.clock_skew(host, seconds),
-            Injected::SlowDisk(delay) => sim.slow_disk(host, delay),
-            Injected::PartialPartition(peer, direction) => match direction {
-                Direction::Both => sim.partition(network, peer),
-                Direction::Outgoing => sim.partition_one_way(network, peer),
-                Direction::Incoming => sim.partition_one_way(peer, network),
-            },
-            Injected::ConnectionReset => {
-                sim.reset_connections(network, sim.all_hosts());
+            Action::Isolate => network::isolate(SHOWN, own),
+            Action::DelayPackets => network::latency(SHOWN, own, Target::all_hosts(), delay),
+            Action::DropPackets => network::packet_loss(SHOWN, own, Target::all_hosts(), loss_rate),
+            Action::ClockForward => machine::clock_skew(SHOWN, host.into(), skew_seconds),
+            Action::ClockBack => machine::clock_skew(SHOWN, host.into(), -skew_seconds),
+            Action::SlowDisk => machine::slow_disk(SHOWN, host.into(), delay),
+            Action::Cut => network::partition(SHOWN, own, peer()),
+            Action::CutOutgoing => network::partition_one_way(SHOWN, own, peer()),
+            Action::CutIncoming => network::partition_one_way(SHOWN, peer(), own),
+            Action::Reset => {
+                network::reset_connections(SHOWN, &own, &Target::all_hosts());
                 return Box::new(|| ());
             }
-            Injected::DnsFailure => sim.dns_failure(network),
-            Injected::DuplicateDatagrams => sim.duplicate_datagrams(network),
-            Injected::ReorderDatagrams => sim.reorder_datagrams(network),
-            Injected::FullDisk => {
-                let fault = sim.full_disk(&host);
-                return Box::new(move || {
-                    fault.end();
-                    // A simulated server such as etcd exits when it cannot write.
-                    for unit in sim.units_of(&host.into()) {
-                        let process = unit.process();
-                        if matches!(process.exit(), Some(Exit::Returned(Err(_))))
-                            && !sim.runs_user_code(process.id)
-                        {
-                            sim.relaunch(&unit);
-                        }
-                    }
-                });
-            }
+            Action::FailLookups => network::dns_failure(SHOWN, own),
+            Action::Duplicate => datagrams::duplicate(SHOWN, own),
+            Action::Reorder => datagrams::reorder(SHOWN, own),
+            Action::FillDisk => return fill_disk(host.into()),
         };
         Box::new(move || fault.end())
     }
 }
 
+fn lose_reply(Request { client, server }: Request) -> Undo {
+    let partition = network::partition_one_way(SHOWN, server.clone(), client.clone());
+    Box::new(move || {
+        // Otherwise TCP would retransmit the reply.
+        network::reset_connections(SHOWN, &client, &server);
+        partition.end();
+    })
+}
+
+fn fill_disk(host: Target) -> Undo {
+    let fault = machine::full_disk(SHOWN, host.clone());
+    Box::new(move || {
+        fault.end();
+        // A simulated server such as etcd exits when it cannot write.
+        for unit in host.units() {
+            if unit.has_returned_an_error() && !user_code().runs_in(unit.process().id) {
+                units().relaunch(&unit);
+            }
+        }
+    })
+}
+
 impl Request {
     /// Returns the request that a client has just written or a server has just read.
-    pub fn of(sim: Sim, event: &IoEvent) -> Option<Request> {
+    pub fn of(event: &IoEvent) -> Option<Request> {
         let message = event.message.as_ref()?;
-        let target = |id| sim.unit_of(id).map_or(TEST_HOST.into(), |unit| Target::of(&unit));
-        match (event.operation, message.is_client) {
-            (Operation::Write, true) => {
-                Some(Request { client: target(event.process), server: target(message.peer) })
-            }
-            (Operation::Read, false) => {
-                Some(Request { client: target(message.peer), server: target(event.process) })
-            }
-            _ => None,
+        let [client, server] = match (event.operation, message.is_client) {
+            (Operation::Write, true) => [event.process, message.peer],
+            (Operation::Read, false) => [message.peer, event.process],
+            _ => return None,
         }
+        .map(|process| units().of(process).map_or(TEST_HOST.into(), |unit| Target::of(&unit)));
+        Some(Request { client, server })
     }
 }

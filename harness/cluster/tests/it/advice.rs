@@ -1,5 +1,7 @@
 //! What an in-process host cannot do is explained. `tests/programs` follows the advice to use a real process.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc;

@@ -1,4 +1,4 @@
-//! The kinds of `Chaos::ANY` that are not in `Chaos::ALL`, and the duration of faults.
+//! Bugs that need one particular kind of `Chaos`, and the duration of faults.
 
 use std::cell::Cell;
 use std::rc::Rc;

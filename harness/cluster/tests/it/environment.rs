@@ -1,5 +1,7 @@
 //! Variables, directories, the date and logs.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::env::var;
 use std::time::UNIX_EPOCH;
 

@@ -196,7 +196,7 @@ fn pause_freezes_spawned_tasks_without_delaying_other_timers() {
 fn chaos_stays_on_its_target_and_leaves_nothing_behind() {
     let runs = sim().sweep(0..8, async |sim| {
         ["a", "b", "safe"].into_iter().for_each(|name| sim.host(name, server));
-        let (chaos, mut failures) = (sim.chaos(["a", "b"], Chaos::ALL), 0);
+        let (chaos, mut failures) = (sim.chaos(["a", "b"], Chaos::ANY), 0);
         for _ in 0..20 {
             sleep(secs(5)).await;
             failures += u32::from(ping(&sim.env(), "a").await.is_err());
@@ -215,20 +215,24 @@ fn chaos_stays_on_its_target_and_leaves_nothing_behind() {
 
 #[test]
 fn failure_report_lists_each_kind_of_chaos() {
-    let texts = [
-        "kill etcd on etcd-1",
-        "pause etcd on",
-        "power off etcd-1",
-        "isolation",
-        "latency",
-        "packet loss",
-        "clock skew",
-        "disk delay",
-    ];
-    assert_eq!(texts.len(), Chaos::ALL.len());
-    for (kind, text) in Chaos::ALL.iter().zip(texts) {
+    for (kind, text) in [
+        (Chaos::Kill, "kill etcd on etcd-1"),
+        (Chaos::Pause, "pause etcd on"),
+        (Chaos::PowerLoss, "power off etcd-1"),
+        (Chaos::Partition, "isolation"),
+        (Chaos::Latency, "latency"),
+        (Chaos::PacketLoss, "packet loss"),
+        (Chaos::ClockSkew, "clock skew"),
+        (Chaos::SlowDisk, "disk delay"),
+        (Chaos::PartialPartition, "partition"),
+        (Chaos::DnsFailure, "DNS failure"),
+        (Chaos::DuplicateDatagrams, "duplication"),
+        (Chaos::ReorderDatagrams, "reordering"),
+        (Chaos::Terminate, "terminate etcd on etcd-1"),
+        (Chaos::FullDisk, "full disk"),
+    ] {
         let failure = sim().etcd(Etcd::members(1)).time_limit(secs(11)).try_run(async |sim| {
-            sim.chaos("etcd", &[*kind]);
+            sim.chaos("etcd", &[kind]);
             std::future::pending::<Result>().await
         });
         assert!(failure.unwrap_err().to_string().contains(text), "{text}");

@@ -1,5 +1,7 @@
 //! Makes the same calls on the real kernel and in the simulator, and compares the results.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::fmt::Debug;
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;

@@ -128,17 +128,15 @@ async fn store(sim: Sim) -> Result<Option<bool>> {
 }
 
 #[test]
-fn kill_from_release_0_5_still_fails_a_file_change_and_warns() {
-    for moment in ["after its 1st read from test", "before its 1st file change"] {
-        let run = sim().schedule(&format!("kill db {moment}, for 500ms")).run(store);
-        assert_eq!(run.value, Some(false));
-        assert_contains(run.warnings().join("\n"), "which a real crash would not cause");
-    }
+fn kill_before_a_file_change_in_async_code_does_not_occur() {
+    let pin = "kill db before its 1st file change, for 500ms";
+    assert_contains(sim().schedule(pin).try_run(store).unwrap_err().message, "did not occur");
 }
 
 #[test]
-fn new_kill_waits_for_the_next_await() {
+fn kill_waits_for_the_next_await() {
     for pin in [
+        "kill db after its 1st read from test, for 500ms",
         "kill db after its 1st read from test, for 500ms; stop at the next await",
         "kill db after its 1st read from test containing put, for 500ms",
         "kill db after its 1st file change, for 500ms",

@@ -1,5 +1,7 @@
 //! Hosts cannot reach the real machine's network or signals. The test closure and other tests still can.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::io::ErrorKind::{ConnectionRefused, PermissionDenied, WouldBlock};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

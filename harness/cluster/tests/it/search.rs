@@ -76,7 +76,7 @@ fn host_without_io_gets_faults_and_the_report_is_short() {
                 }
             });
         }
-        sim.chaos(["a", "b", "c"], Chaos::ALL);
+        sim.chaos(["a", "b", "c"], Chaos::ANY);
         sleep(secs(90)).await;
         Ok(())
     });
@@ -138,7 +138,6 @@ fn lost_reply_repeats_a_request_for_either_target() {
         assert!(sim().budget(2).try_search(test).unwrap_err().message.contains("duplicate"));
         assert!(sim().try_run(test).unwrap_err().message.contains("duplicate"));
     }
-    assert!(!Chaos::ALL.contains(&Chaos::LostReply));
 }
 
 #[test]
@@ -173,7 +172,11 @@ fn kill_between_two_synced_files_is_found() {
             assert!(message.contains("left out: crashes and pauses before"), "{message}");
         }
         let at_sync = sim().schedule("kill db after its 1st sync, for 500ms").try_run(test);
-        assert!(at_sync.unwrap_err().message.starts_with("db panicked"));
+        // Async code stops at its next await, so it writes both files.
+        assert_eq!(
+            at_sync.is_err_and(|failure| failure.message.starts_with("db panicked")),
+            is_job
+        );
     }
 }
 
@@ -238,7 +241,9 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
         sim.host("a", echo);
         sim.host("b", echo);
         call("a", "before").await?;
-        let chaos = sim.chaos("a", Chaos::ALL);
+        use Chaos::*;
+        let kinds = [Kill, Pause, PowerLoss, Partition, Latency, PacketLoss, ClockSkew, SlowDisk];
+        let chaos = sim.chaos("a", &kinds);
         _ = call("a", "during").await;
         call("b", "another host").await?;
         chaos.end();

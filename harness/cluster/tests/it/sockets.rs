@@ -79,7 +79,7 @@ fn chaos_repeats_and_recovers() {
     let runs = sim().sweep((0..8).flat_map(|seed| [seed, seed]), async |sim| {
         sim.host("backend", async |_| backend().await);
         sim.host("web", web);
-        sim.chaos(["web", "backend"], &[Chaos::ALL, &[Chaos::LostReply]].concat());
+        sim.chaos(["web", "backend"], Chaos::ANY);
         for _ in 0..15 {
             sim.note("page", page(sim).await);
         }

@@ -263,9 +263,9 @@ fn search_runs_the_case_that_only_shows_in_its_messages() {
 }
 
 #[test]
-fn pause_before_a_file_change_delays_a_job_and_warns_of_async_code() {
+fn pause_before_a_file_change_delays_a_job_and_cannot_occur_in_async_code() {
     let run = |is_in_job: bool| {
-        sim().schedule("pause db before its 1st file change, for 45s").run(async |sim| {
+        sim().schedule("pause db before its 1st file change, for 45s").try_run(async |sim| {
             sim.host("db", async move |_| {
                 let path = sim.dir("db").join("log");
                 if is_in_job {
@@ -282,10 +282,10 @@ fn pause_before_a_file_change_delays_a_job_and_warns_of_async_code() {
             Ok([exists_during_pause, sim.dir("db").join("log").exists()])
         })
     };
-    let in_job = run(true);
+    let in_job = run(true).unwrap();
     assert_eq!(in_job.value, [false, true]);
     assert_eq!(in_job.warnings(), [""; 0]);
-    assert_contains(run(false).warnings().join("\n"), "the change happens before the pause");
+    assert_contains(run(false).unwrap_err().message, "did not occur");
 }
 
 #[test]

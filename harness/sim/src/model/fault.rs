@@ -119,9 +119,23 @@ pub enum Fault {
         /// The machine.
         machine: String,
     },
-    /// A fault without a duration, such as a kill or a power loss. [`crate::World`] has methods for
-    /// them.
-    Point(String),
+    /// A fault without a duration.
+    Point(PointFault),
+}
+
+/// A fault without a duration. [`crate::World`] has a method for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PointFault {
+    /// A process is killed.
+    Kill,
+    /// A machine loses power.
+    PowerOff,
+    /// A machine gets an empty disk.
+    ReplacedDisk,
+    /// Bytes of a file are changed.
+    Corruption,
+    /// Open connections lose all further packets.
+    DroppedConnections,
 }
 
 impl Fault {
@@ -143,7 +157,7 @@ impl Fault {
     }
 
     /// Returns the kind for reports.
-    pub fn kind(&self) -> &str {
+    pub fn kind(&self) -> &'static str {
         match self {
             Fault::Partition { both_ways: true, .. } => "partition",
             Fault::Partition { both_ways: false, .. } => "one-way partition",
@@ -156,7 +170,11 @@ impl Fault {
             Fault::SlowDisk { .. } => "slow disk",
             Fault::FullDisk { .. } => "full disk",
             Fault::FailingDisk { .. } => "failing disk",
-            Fault::Point(kind) => kind,
+            Fault::Point(PointFault::Kill) => "kill",
+            Fault::Point(PointFault::PowerOff) => "power off",
+            Fault::Point(PointFault::ReplacedDisk) => "replaced disk",
+            Fault::Point(PointFault::Corruption) => "corrupt",
+            Fault::Point(PointFault::DroppedConnections) => "dropped connections",
         }
     }
 }

@@ -4,9 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MachineId(pub usize);
 
-/// A process's position in the order of starts. The public API shows it as a plain number.
+/// A process's position in the order of starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ProcessId(pub usize);
+pub struct ProcessId(pub usize);
 
 /// Lets an ID select from the `Vec` that it refers to.
 macro_rules! index_by {

@@ -14,7 +14,7 @@ use super::Result;
 use super::ffi::{FileId, unlock};
 use crate::fabric::kernels;
 use crate::model::ids::{MachineId, ProcessId};
-use crate::state::{current, io_events, postponed, with_state};
+use crate::state::{current, io_events, with_state};
 use crate::thread::handoff::on_run_thread;
 use crate::thread::role::{Role, is_inside, role};
 
@@ -113,32 +113,25 @@ pub(crate) fn take_unsynced_writers(machine: MachineId, now: Duration) -> Vec<Pr
     changes.filter(|change| change.at + WRITEBACK > now).map(|change| change.process).collect()
 }
 
-/// Returns the result of a change that must not happen, because its process is dead.
-pub(super) fn discard_change() -> Option<Result<()>> {
-    if !is_inside() || !on_run_thread(current::is_dead) {
-        return None;
-    }
-    // Code that was killed in the middle of a poll must not go on to acknowledge the change. A search never does
-    // that, but the schedules of 0.5.0 do.
-    // Destructors get no error, because a second panic would abort the test process.
-    let is_interrupted = on_run_thread(postponed::is_postponed) && !std::thread::panicking();
-    Some(if is_interrupted { Err(libc::EIO) } else { Ok(()) })
+/// Returns whether a change must only seem to succeed, because its process is dead.
+pub(super) fn discards_change() -> bool {
+    is_inside() && on_run_thread(current::is_dead)
 }
 
-/// Like [`discard_change`], but still removes a temporary file after the run.
-pub(super) fn discard_removal(path: &Path) -> Option<Result<()>> {
-    let result = discard_change()?;
+/// Like [`discards_change`], but still removes a temporary file after the run.
+pub(super) fn discards_removal(path: &Path) -> bool {
+    let is_discarded = discards_change();
     let name = path.file_name().unwrap_or_default().as_bytes();
-    if path.is_absolute() && name.starts_with(TEMPORARY_PREFIX) {
+    if is_discarded && path.is_absolute() && name.starts_with(TEMPORARY_PREFIX) {
         on_run_thread(|| LEFT_BEHIND.with_borrow_mut(|paths| paths.push(path.to_owned())));
     }
-    Some(result)
+    is_discarded
 }
 
 /// Replaces a process's `fsync`. No fault damages real files, so waiting for the disk gains nothing.
 pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
     let process = is_inside().then(|| on_run_thread(current::process))??;
-    discard_change().or_else(|| {
+    if !discards_change() {
         on_run_thread(|| {
             if let Some((machine, _)) = machine_and_time(process) {
                 UNSYNCED.with_borrow_mut(|changes| {
@@ -148,8 +141,8 @@ pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
             }
             io_events::report(process, io_events::Operation::Sync);
         });
-        Some(Ok(()))
-    })
+    }
+    Some(Ok(()))
 }
 
 pub(super) fn clean_up() {

@@ -19,7 +19,6 @@ mod ffi;
 pub(crate) mod files;
 pub(crate) mod jobs;
 mod sharing;
-#[doc(hidden)]
 pub mod socket_abi;
 mod sockets;
 
@@ -50,7 +49,7 @@ thread_local! {
 /// [running process](crate::World::current_process), and must not panic.
 pub trait System {
     /// Returns the process that owns the director's sockets and jobs.
-    fn director(&self) -> usize;
+    fn director(&self) -> ProcessId;
     /// Looks up a name. A name that does not exist is a mistake unless `may_be_real` is set.
     fn resolve(&self, name: &str, may_be_real: bool) -> Lookup;
     /// Returns where traffic to `to` goes, or `None` to refuse it. `former` is where the socket's
@@ -77,7 +76,7 @@ pub trait System {
     /// Reports that the running process waits for `SIGTERM`, which it cannot receive.
     fn on_signal_handler(&self);
     /// Reports that the process `user` has sent data through a socket of the process `owner`.
-    fn on_shared_socket(&self, user: usize, owner: usize);
+    fn on_shared_socket(&self, user: ProcessId, owner: ProcessId);
 }
 
 /// The result of [`System::resolve`].
@@ -125,7 +124,7 @@ fn host_name() -> Option<String> {
 
 /// Returns the process that owns new sockets and jobs.
 fn caller() -> Option<ProcessId> {
-    current::process().or_else(|| with_system(|system| ProcessId(system.director())))
+    current::process().or_else(|| with_system(|system| system.director()))
 }
 
 /// Builds a runtime whose I/O driver and blocking pool are simulated, and turns the overrides on.
@@ -191,7 +190,7 @@ impl LibcLayer for Layer {
     }
 
     fn refuse_for_director(&self, explanation: &str) -> bool {
-        let is_director = caller() == with_system(|system| ProcessId(system.director()));
+        let is_director = caller() == with_system(|system| system.director());
         if is_director {
             with_system(|system| system.refuse(explanation.to_owned()));
         }

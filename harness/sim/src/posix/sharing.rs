@@ -85,6 +85,6 @@ pub(super) fn after_poll() {
 pub(super) fn check_write(owner: ProcessId) {
     let suspects = [current::process(), WAKES.with_borrow(|wakes| wakes.origin)];
     if let Some(user) = suspects.into_iter().flatten().find(|process| *process != owner) {
-        with_system(|system| system.on_shared_socket(user.0, owner.0));
+        with_system(|system| system.on_shared_socket(user, owner));
     }
 }

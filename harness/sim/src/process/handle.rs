@@ -13,15 +13,11 @@ use crate::state::with_state;
 #[derive(Clone)]
 pub struct Process {
     /// Identifies the process in a run; names can be used again.
-    pub id: usize,
+    pub id: ProcessId,
     pub(crate) exit: watch::Receiver<Option<Exit>>,
 }
 
 impl Process {
-    pub(crate) fn key(&self) -> ProcessId {
-        ProcessId(self.id)
-    }
-
     /// Waits for the end of the process.
     pub async fn exited(&self) -> Exit {
         let mut exit = self.exit.clone();
@@ -40,7 +36,7 @@ impl Process {
     /// keepalive). The connection ends after ten intervals without an answer, or if the server no
     /// longer knows it.
     pub fn keepalive(&self, server: SocketAddr, interval: Duration) {
-        with_state(|state| state.process_mut(self.key())?.keepalive.insert(server, interval));
+        with_state(|state| state.process_mut(self.id)?.keepalive.insert(server, interval));
     }
 
     /// Returns whether the process has not ended.

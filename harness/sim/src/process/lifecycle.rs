@@ -77,7 +77,7 @@ pub(crate) fn start_process(
         let host = SimHost { process: id, machine: index, identity, key, is_driver: false };
         (id, host, is_powered, has_own_ip)
     });
-    let process = Process { id: id.0, exit: watcher };
+    let process = Process { id, exit: watcher };
     watchdog::add_process(id, &host.identity);
     if !is_powered {
         end_process(id, Exit::PowerLost);

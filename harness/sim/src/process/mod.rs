@@ -11,7 +11,6 @@ pub(crate) mod instant;
 pub(crate) mod lifecycle;
 pub(crate) mod own_task;
 pub(crate) mod panics;
-#[doc(hidden)]
 pub mod program_driver;
 pub(crate) mod refused_call;
 pub(crate) mod task;

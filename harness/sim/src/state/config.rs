@@ -56,21 +56,18 @@ impl Config {
 
     /// Sets whether programs can use `tokio::net`, name lookups and `spawn_blocking`. The director
     /// then has to call [`World::set_system`](crate::World::set_system).
-    #[doc(hidden)]
     #[must_use]
     pub fn simulate_libc(self, simulates_libc: bool) -> Self {
         Config { simulates_libc, ..self }
     }
 
     /// Lets network faults affect the traffic between the pods of one machine.
-    #[doc(hidden)]
     #[must_use]
     pub fn separate_pods(self) -> Self {
         Config { separates_pods: true, ..self }
     }
 
     /// Calls `sink` on another thread, once per real second in which no poll has finished.
-    #[doc(hidden)]
     #[must_use]
     pub fn on_stall(self, sink: StallSink) -> Self {
         Config { on_stall: Some(sink), ..self }

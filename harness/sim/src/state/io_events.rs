@@ -21,8 +21,11 @@ const HEAD_SIZE: usize = 512;
 /// The kind of an [`IoEvent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operation {
+    /// Bytes were written to a socket.
     Write,
+    /// Bytes were read from a socket.
     Read,
+    /// A file or directory was synced.
     Sync,
     /// A real file is about to be created, written, renamed or removed.
     FileChange,
@@ -30,7 +33,9 @@ pub enum Operation {
 
 /// A call that has just succeeded, or an imminent file change.
 pub struct IoEvent {
-    pub process: usize,
+    /// The caller.
+    pub process: ProcessId,
+    /// What it has called.
     pub operation: Operation,
     /// `None` for a file operation.
     pub message: Option<Message>,
@@ -41,12 +46,15 @@ pub struct IoEvent {
 
 /// What was read from or written to a socket.
 pub struct Message {
-    pub peer: usize,
+    /// The process at the other end.
+    pub peer: ProcessId,
     /// Whether the process opened the connection. For UDP, whether it is the sender.
     pub is_client: bool,
+    /// Whether it is UDP.
     pub is_datagram: bool,
     /// The addresses of the sender and the receiver.
     pub flow: [SocketAddr; 2],
+    /// The number of bytes.
     pub size: usize,
     /// The first bytes.
     pub head: Vec<u8>,
@@ -87,7 +95,7 @@ pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel,
             flow.reverse();
         }
         let message = Message {
-            peer: peer.0,
+            peer,
             is_client: channel.is_client,
             is_datagram: channel.is_datagram,
             flow,
@@ -95,12 +103,7 @@ pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel,
             head: bytes[..bytes.len().min(HEAD_SIZE)].to_vec(),
         };
         let can_stop = can_stop();
-        PENDING.set(Some(IoEvent {
-            process: process.0,
-            operation,
-            message: Some(message),
-            can_stop,
-        }));
+        PENDING.set(Some(IoEvent { process, operation, message: Some(message), can_stop }));
     }
 }
 
@@ -110,16 +113,11 @@ fn can_stop() -> bool {
 
 /// Reports a sync of the simulated disk. The caller then awaits [`stop_if_interrupted`].
 pub(crate) fn report_sync(process: ProcessId) {
-    report_event(IoEvent {
-        process: process.0,
-        operation: Operation::Sync,
-        message: None,
-        can_stop: true,
-    });
+    report_event(IoEvent { process, operation: Operation::Sync, message: None, can_stop: true });
 }
 
 pub(crate) fn report(process: ProcessId, operation: Operation) {
-    report_event(IoEvent { process: process.0, operation, message: None, can_stop: can_stop() });
+    report_event(IoEvent { process, operation, message: None, can_stop: can_stop() });
 }
 
 fn report_event(event: IoEvent) {

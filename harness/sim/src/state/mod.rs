@@ -8,7 +8,6 @@ pub(crate) mod config;
 pub(crate) mod current;
 pub(crate) mod faults;
 pub(crate) mod hooks;
-#[doc(hidden)]
 pub mod io_events;
 pub(crate) mod network_view;
 pub(crate) mod postponed;

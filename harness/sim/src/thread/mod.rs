@@ -4,7 +4,6 @@
 //! borrowed. It therefore sits below the state, and cannot reach it.
 
 pub(crate) mod caller;
-#[doc(hidden)]
 pub mod chance;
 pub mod entropy;
 pub(crate) mod handoff;
@@ -12,5 +11,4 @@ pub(crate) mod library_seeds;
 pub(crate) mod luck;
 pub(crate) mod os;
 pub(crate) mod role;
-#[doc(hidden)]
 pub mod watchdog;

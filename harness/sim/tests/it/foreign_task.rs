@@ -1,5 +1,7 @@
 //! Tests of programs that know nothing of the simulator: they call `tokio::spawn` and the C library.
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 

@@ -36,7 +36,6 @@ pub fn deployed(images: impl IntoIterator<Item = Image>) -> OperatorTest {
     let images: Vec<_> = images.into_iter().collect();
     let stand_ins: Vec<_> = images.iter().flat_map(|it| it.command.stand_ins.clone()).collect();
     let mut test = hosted(host::Deployed::new(&images, stand_ins.clone())).nodes(NODES).date(DATE);
-    test.settings.replay_needs_fault = true;
     for image in &images {
         test.settings.identity.push(format!("{:?}", image.name));
         image.command.identify(&mut test.settings);

@@ -40,7 +40,6 @@ pub fn executable(command: impl Into<Executable>) -> OperatorTest {
     let warnings = Vec::from_iter(hosting.warning());
     let manifests = Manifests { warnings, ..Manifests::default() };
     let mut test = hosted(hosting).install_manifests(manifests);
-    test.settings.replay_needs_fault = true;
     executable.identify(&mut test.settings);
     test.with_stand_ins(stand_ins)
 }

@@ -100,7 +100,8 @@ impl KeyPair {
 }
 
 /// Skips the byte order mark that editors on Windows write.
-#[doc(hidden)]
+///
+/// `harness_env::text::decode` would refuse a bundle with Latin-1 between its blocks, which Go accepts.
 pub fn without_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
@@ -111,7 +112,6 @@ pub(super) fn read_certificates(text: &[u8]) -> Vec<CertificateDer<'static>> {
 }
 
 /// Returns the first private key in a text.
-#[doc(hidden)]
 pub fn read_key(text: &[u8]) -> Result<Arc<dyn SigningKey>, Error> {
     let key = PrivateKeyDer::from_pem_slice(without_mark(text)).map_err(|_| Error::NoKey)?;
     any_supported_type(&key).map_err(|_| Error::BadKey)

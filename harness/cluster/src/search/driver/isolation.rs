@@ -20,9 +20,10 @@ use serde::{Deserialize, Serialize};
 use super::progress::with_progress;
 use super::stages::{self, Outcome, Task};
 use super::trial::{Executor, Run, tail};
-use crate::directory::{Directory, PARENT};
-use crate::search::shared::trace::Detail;
-use crate::seeds::test_name;
+use crate::model::config::Detail;
+use crate::runner::settings::test_name;
+use crate::runner::terminal::print_warnings;
+use crate::state::directory::{Directory, PARENT};
 
 /// Has the test process's ID and the directory with the files below, as `ID:PATH`.
 const WORKER_VARIABLE: &str = "ANATOMY_SEARCH_WORKER";
@@ -48,7 +49,7 @@ thread_local! {
 #[derive(Serialize, Deserialize)]
 struct Request {
     earlier: Vec<Outcome>,
-    /// The call's source location and settings.
+    /// See [`Subject::identity`].
     identity: String,
 }
 
@@ -59,51 +60,80 @@ pub(super) fn finished_searches() -> usize {
     FINISHED.with_borrow(Vec::len)
 }
 
-/// `depends_on_chance` says whether the test's code before the search has read something [random](harness_sim::chance).
-pub(super) fn search(
-    task: &Task,
-    run: &Run<'_>,
-    identity: String,
-    depends_on_chance: bool,
-    warm_up: impl FnOnce(),
-) -> Outcome {
-    let on_threads = || {
-        let status = Lock::new(String::new());
-        let executor =
-            Executor { run, directory: None, show_status: &|text| *status.lock() = text };
-        with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
-    };
-    let response = match (test_name(), worker_directory()) {
-        (None, _) => Err("it is not on the thread of a `#[test]`".to_owned()),
-        (Some(_), Some(directory)) => Ok(work(&directory, &identity, || {
-            warm_up();
-            // Each status replaces the last one at once, so that the reader never sees an empty file.
-            let draft = Lock::new(directory.join(STATUS).with_extension("new"));
-            let show_status = &|text| {
-                let draft = draft.lock();
-                _ = fs::write(&*draft, text)
-                    .and_then(|()| fs::rename(&*draft, directory.join(STATUS)));
-            };
-            stages::search(task, &Executor { run, directory: Some(&directory), show_status })
-        })),
-        // A debugger would not follow the run into another process.
-        (Some(_), None) if task.pinned.is_some() && is_traced() => Ok(on_threads()),
-        (Some(test), None) => ask_worker(&test, identity)
-            .unwrap_or_else(|error| {
-                Err(format!("the test binary cannot be started again: {error}"))
-            })
-            .and_then(
-                |outcome| if depends_on_chance { confirm(outcome, task, run) } else { Ok(outcome) },
-            ),
+/// What this process does for a search.
+enum Mode {
+    /// It is the test process, and starts a worker for the test of this name.
+    Parent { test: String },
+    /// It is that worker, and forks the runs. It shares this directory with its parent.
+    Worker { directory: PathBuf },
+    /// It replays a pin on a thread, because a debugger would not follow the run into another process.
+    Debugged,
+    /// It uses threads, because there is no test to start again, for example in a doctest.
+    Unnamed,
+}
+
+impl Mode {
+    fn of(task: &Task) -> Self {
+        match (test_name(), worker_directory()) {
+            (None, _) => Mode::Unnamed,
+            (Some(_), Some(directory)) => Mode::Worker { directory },
+            (Some(_), None) if task.pinned.is_some() && is_traced() => Mode::Debugged,
+            (Some(test), None) => Mode::Parent { test },
+        }
+    }
+}
+
+/// The user's test, as a search calls it.
+pub(crate) struct Subject<'a> {
+    pub run: &'a Run<'a>,
+    /// Does once in the worker what each forked run would repeat.
+    pub warm_up: &'a dyn Fn(),
+    /// The call's source location and settings.
+    pub identity: String,
+    /// Whether the test's code before the search has read something [random](harness_sim::chance).
+    pub depends_on_chance: bool,
+}
+
+pub(super) fn search(task: &Task, subject: &Subject<'_>) -> Outcome {
+    let response = match Mode::of(task) {
+        Mode::Parent { test } => search_in_worker(&test, task, subject),
+        Mode::Worker { directory } => {
+            Ok(work(&directory, &subject.identity, || search_in_forks(&directory, task, subject)))
+        }
+        Mode::Debugged => Ok(search_on_threads(task, subject.run)),
+        Mode::Unnamed => Err("it is not on the thread of a `#[test]`".to_owned()),
     };
     let outcome = response.unwrap_or_else(|reason| {
         let test = test_name().map(|name| format!(" in {name}")).unwrap_or_default();
         let warning = format!("the search{test} uses threads, so its runs share statics: {reason}");
-        crate::report::print_warnings(&[warning]);
-        on_threads()
+        print_warnings(&[warning]);
+        search_on_threads(task, subject.run)
     });
     FINISHED.with_borrow_mut(|all| all.push(Outcome { output: String::new(), ..outcome.clone() }));
     outcome
+}
+
+fn search_in_worker(test: &str, task: &Task, subject: &Subject<'_>) -> Response {
+    let response = ask_worker(test, subject.identity.clone())
+        .map_err(|error| format!("the test binary cannot be started again: {error}"))?;
+    if subject.depends_on_chance { confirm(response?, task, subject.run) } else { response }
+}
+
+fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outcome {
+    (subject.warm_up)();
+    // Each status replaces the last one at once, so that the reader never sees an empty file.
+    let draft = Lock::new(directory.join(STATUS).with_extension("new"));
+    let show_status = &|text| {
+        let draft = draft.lock();
+        _ = fs::write(&*draft, text).and_then(|()| fs::rename(&*draft, directory.join(STATUS)));
+    };
+    stages::search(task, &Executor { run: subject.run, directory: Some(directory), show_status })
+}
+
+fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
+    let status = Lock::new(String::new());
+    let executor = Executor { run, directory: None, show_status: &|text| *status.lock() = text };
+    with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
 }
 
 /// Checks that the worker has searched the case of this process, by repeating its first run here.

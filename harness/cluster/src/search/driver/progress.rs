@@ -3,8 +3,8 @@
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use crate::report::print_uncaptured;
-use crate::seeds::test_name;
+use crate::runner::settings::test_name;
+use crate::runner::terminal::print_uncaptured;
 
 /// Calls `search`, and meanwhile prints `status` now and then.
 pub(super) fn with_progress<T>(

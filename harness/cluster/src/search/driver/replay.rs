@@ -1,11 +1,11 @@
 //! The command that repeats one run of a search.
 
 use super::isolation;
-use crate::search::shared::schedule::Schedule;
-use crate::seeds::{number_from_env, test_command};
+use crate::model::schedule::Schedule;
+use crate::runner::settings::{number_from_env, test_command};
 
 /// Writes and reads the command that repeats one run of a search.
-pub(super) struct Replay {
+pub(crate) struct Replay {
     test: String,
     /// 1 for a test's first search.
     number: usize,
@@ -35,7 +35,7 @@ impl Replay {
 }
 
 #[track_caller]
-pub(super) fn parse(text: &str) -> Schedule {
+pub(crate) fn parse(text: &str) -> Schedule {
     match text.parse() {
         Ok(schedule) => schedule,
         Err(error) => panic!("{error}"),

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use super::plan::whole_millis;
 use super::stages::Task;
 use super::trial::{Executor, Trial};
-use crate::search::shared::schedule::{Call, Fault, Moment, Schedule};
-use crate::search::shared::trace::Detail;
+use crate::model::config::Detail;
+use crate::model::schedule::{Fault, Moment, Schedule};
+use crate::search::shared::durations::whole_millis;
 
 pub(super) struct Failing {
     pub schedule: Schedule,
@@ -79,14 +79,6 @@ impl Failing {
                 }
             }
         }
-        // The option only matters for a kill at a call that is followed by a file change.
-        let is_ambiguous = |fault: &Fault| {
-            let is_at_call =
-                matches!(&fault.moment, Moment::Call(_, call) if *call != Call::AfterFileChange);
-            fault.action.stops_programs() && is_at_call && fault.words.is_empty()
-        };
-        pin.stops_at_awaits &= pin.faults.iter().any(is_ambiguous)
-            && (self.trial.trace.has_late_change || self.trial.has_crashed);
         pin
     }
 }

@@ -9,14 +9,16 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::plan::{self, Passed, Plan, Planner};
+use super::plan::singles::Singles;
+use super::plan::{Passed, Plan, combinations, random};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
 use super::trial::{Executor, Trial};
+use crate::model::config::Detail;
+use crate::model::outcome::not_deterministic;
+use crate::model::schedule::Schedule;
 use crate::search::shared::durations::Durations;
-use crate::search::shared::schedule::Schedule;
-use crate::search::shared::trace::{Detail, Trace};
-use crate::seeds::not_deterministic;
+use crate::search::shared::trace::Trace;
 
 /// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.
 const VARIATIONS_SHARE: usize = 2;
@@ -106,10 +108,9 @@ impl Searcher<'_> {
 
     fn explore(&mut self) -> ControlFlow<()> {
         let Task { baseline: base, seed, .. } = self.task;
-        let shown = &Schedule { stops_at_awaits: false, ..base.clone() };
         let baseline = self.run_first(Detail { has_points: true, ..Detail::REPORT });
-        self.report(Kind::Baseline, shown, baseline.clone())?;
-        self.check_repeats(shown, &baseline, &self.executor.run_one(base, Detail::RESULT))?;
+        self.report(Kind::Baseline, base, baseline.clone())?;
+        self.check_repeats(base, &baseline, &self.executor.run_one(base, Detail::RESULT))?;
         self.outcome.summary.baseline = baseline.trace.counts;
         self.outcome.summary.ineffective = baseline.trace.allowances.clone();
         let actions = baseline.trace.points.iter().flat_map(|point| &point.actions);
@@ -120,34 +121,37 @@ impl Searcher<'_> {
         let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
         let count = if self.task.budget < TINY_BUDGET { 0 } else { self.share(share) };
         self.outcome.summary.variations =
-            self.run(&plan::variations(base, *seed, count), Detail::RESULT)?.len();
+            self.run(&random::variations(base, *seed, count), Detail::RESULT)?.len();
         if has_points {
             self.inject(&baseline.trace)?;
         }
         if !self.has_injected && self.outcome.findings.is_empty() {
             let cause = self.outcome.summary.describe_gaps();
             let failure = Some(format!("{NOTHING_INJECTED}{cause}"));
-            self.report(Kind::Unusable, shown, Trial { failure, ..baseline })?;
+            self.report(Kind::Unusable, base, Trial { failure, ..baseline })?;
         }
         Continue(())
     }
 
     fn inject(&mut self, baseline: &Trace) -> ControlFlow<()> {
-        let mut planner = Planner::new(&self.task.baseline, baseline, self.task.durations);
-        let (singles, first) =
-            self.run_plan(planner.singles(self.share(SINGLES_SHARE)), Detail::POINTS)?;
-        let (pairs, coverage) =
-            self.run_plan(planner.pairs(&singles, self.share(PAIRS_SHARE)), Detail::POINTS)?;
+        let Task { baseline: ref base, durations, .. } = *self.task;
+        let mut unplanned = Singles::new(base, baseline, durations);
+        let plan = unplanned.first(self.share(SINGLES_SHARE));
+        let (singles, first) = self.run_plan(plan, Detail::POINTS)?;
+        let plan = combinations::pairs(baseline, &singles, durations, self.share(PAIRS_SHARE));
+        let (pairs, coverage) = self.run_plan(plan, Detail::POINTS)?;
         self.outcome.summary.pairs = coverage;
-        let triples = planner.triples(&singles, &pairs, self.share(TRIPLES_SHARE));
-        self.outcome.summary.triples = self.run_plan(triples, Detail::RESULT)?.1;
-        let (_, further) = self
-            .run_plan(planner.further_singles(self.share(FURTHER_SINGLES_SHARE)), Detail::RESULT)?;
+        let plan =
+            combinations::triples(baseline, &singles, &pairs, durations, self.share(TRIPLES_SHARE));
+        self.outcome.summary.triples = self.run_plan(plan, Detail::RESULT)?.1;
+        let plan = unplanned.further(self.share(FURTHER_SINGLES_SHARE));
+        let (_, further) = self.run_plan(plan, Detail::RESULT)?;
         self.outcome.summary.singles =
             Coverage { tried: first.tried + further.tried, candidates: baseline.counts.faults };
 
         let seeds = (1..=self.remaining() as u64).map(|offset| self.task.seed.wrapping_add(offset));
-        let schedules = Vec::from_iter(seeds.map(|seed| planner.random(seed)));
+        let schedules =
+            Vec::from_iter(seeds.map(|seed| random::schedule(base, baseline, durations, seed)));
         self.outcome.summary.random = self.run(&schedules, Detail::RESULT)?.len();
         Continue(())
     }

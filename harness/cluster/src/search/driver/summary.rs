@@ -6,8 +6,8 @@ use std::fmt::{self, Display};
 use serde::{Deserialize, Serialize};
 
 use super::replay::Replay;
-use crate::Failure;
-use crate::search::shared::schedule::Schedule;
+use crate::model::outcome::Failure;
+use crate::model::schedule::Schedule;
 use crate::search::shared::trace::{Allowance, Counts};
 
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.

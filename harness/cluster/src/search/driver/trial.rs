@@ -9,21 +9,22 @@ use std::process::ExitStatus;
 use harness_sim::fork::RunProcess;
 use serde::{Deserialize, Serialize};
 
-use crate::execution::Execution;
-use crate::search::shared::schedule::Schedule;
-use crate::search::shared::trace::{Detail, Trace};
-use crate::seeds::{jobs, run_until_failure};
-use crate::stuck::INCONCLUSIVE;
-use crate::timeline;
+use crate::model::config::Detail;
+use crate::model::schedule::Schedule;
+use crate::runner::settings::jobs;
+use crate::runner::stall::INCONCLUSIVE;
+use crate::runner::threads::run_until_failure;
+use crate::search::shared::trace::{Execution, Trace};
+use crate::state::journal;
 
 /// A run's output is cut to this many bytes from its end.
 const OUTPUT_MAX: u64 = 16 << 20;
 
-pub(super) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
+pub(crate) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
 
 /// The result of one run.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Trial {
+pub(crate) struct Trial {
     pub failure: Option<String>,
     pub notes: String,
     pub digest: String,
@@ -57,12 +58,12 @@ impl Trial {
     }
 
     /// The simulator and the Rust runtime print their reason last.
-    fn crashed(status: ExitStatus, output: &str, journal: &str) -> Self {
+    fn crashed(status: ExitStatus, output: &str, lines: &str) -> Self {
         let reason = output.lines().rfind(|line| !line.trim().is_empty());
         let reason = reason.map(|line| format!(", after printing: {line}")).unwrap_or_default();
         Trial {
             failure: Some(format!("the run's process ended early ({status}){reason}")),
-            timeline: timeline::of_crashed_run(journal),
+            timeline: journal::of_crashed_run(lines),
             has_crashed: true,
             is_inconclusive: status.code() == Some(INCONCLUSIVE),
             ..Trial::default()
@@ -171,7 +172,7 @@ impl Executor<'_> {
         }
         let process = RunProcess::start(&File::create(&output)?, || {
             if detail.has_report {
-                timeline::keep_journal(&journal);
+                journal::keep_journal(&journal);
             }
             let trial =
                 serde_json::to_vec(&(self.run)(schedule, detail)).expect("it has only plain data");

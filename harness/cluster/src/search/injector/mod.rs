@@ -1,32 +1,41 @@
 //! Injects a schedule's faults into a run.
 //!
-//! A *window* is the time from a `chaos` call to its end. A fault starts only if an open window allows
-//! it, and ends with that window at the latest.
+//! A fault starts only if an open window allows it, and ends with that window at the latest.
 //!
 //! Async code cannot be stopped inside a call. A kill there is *deferred*: the process is paused,
 //! reaches its next `await`, and is killed in the same instant. A real kill could have come there too.
 //!
-//! `Sim::observe_io` passes each call to [`Injector::on_call`]. That gives it to the `recorder`, and starts
-//! a due fault with [`Victim::inject`]. `windows` handles the `chaos` calls.
+//! [`Injector::on_call`] gets each call, counts it in `calls` and gives it to the `recorder`. If one of
+//! the `scheduled` faults is due, it starts that with [`Victim::inject`].
 
+mod calls;
 mod recorder;
+mod scheduled;
 mod windows;
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
+use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 use tokio::time::sleep;
 
+use self::calls::{Calls, Observed};
 use self::recorder::Recorder;
-use crate::faults::{Direction, Injected, Request, Undo, Victim};
-use crate::hosts::TEST_HOST;
-use crate::search::shared::pins::{self, Anchor};
-use crate::search::shared::points::{Counter, Ranker, hash, words};
-use crate::search::shared::schedule::{Action, Call, Fault, Moment, Schedule, ordinal};
-use crate::search::shared::trace::{Allowance, Detail, Start, Trace};
-use crate::{Chaos, Sim, Target};
+use self::scheduled::Scheduled;
+use self::windows::{Exposure, WindowId, Windows};
+use crate::faults::active::Undo;
+use crate::faults::victim::{Injection, Request, Victim};
+use crate::hosts::target::{Target, target_names};
+use crate::hosts::units::units;
+use crate::hosts::user_code::user_code;
+use crate::model::config::Detail;
+use crate::model::kinds::{Action, Chaos};
+use crate::model::schedule::{Moment, Schedule, ordinal};
+use crate::search::shared::trace::{Start, Trace};
+use crate::state::report::{EntryId, report};
+use crate::state::{self, world};
 
 /// The delay of [`Moment::DuringPrevious`]. It is shorter than any default fault.
 const OVERLAP_DELAY: Duration = Duration::from_millis(100);
@@ -34,367 +43,246 @@ const OVERLAP_DELAY: Duration = Duration::from_millis(100);
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The time in which a written packet leaves its host.
 const SEND_DELAY: Duration = Duration::from_millis(1);
+/// The seconds into a window that are points even for a victim without any I/O.
+const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
+
+/// A fault's position in the schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FaultIndex(usize);
 
 pub(crate) struct Injector {
-    schedule: Schedule,
+    faults: Vec<Scheduled>,
     records_points: bool,
+    /// When the first window has opened. A schedule's times count from there.
     start: OnceCell<Duration>,
-    /// The open windows, by their log entry.
-    windows: RefCell<BTreeMap<usize, Window>>,
-    /// The targets of all windows so far.
-    targets: RefCell<Vec<String>>,
-    /// By the fault's index.
-    faults: RefCell<Vec<FaultState>>,
-    calls: RefCell<Counter>,
+    windows: RefCell<Windows>,
+    calls: RefCell<Calls>,
     recorder: RefCell<Recorder>,
     trace: RefCell<Trace>,
 }
 
-struct Window {
-    target: Target,
-    /// The target, and the number of the call if that is ambiguous.
-    label: String,
-    kinds: Vec<Chaos>,
+/// Returns `None` if the run has no schedule.
+pub(crate) fn injector() -> Option<Rc<Injector>> {
+    state::find()
 }
-
-#[derive(Default)]
-struct FaultState {
-    /// The messages of the calls that have counted towards its moment.
-    messages: Vec<Vec<u8>>,
-    /// The process that is on its way to the `await` at which the fault starts.
-    deferred: Option<usize>,
-    /// Its log entry, once it has started.
-    entry: Option<usize>,
-    /// Its window and its undoing, while it lasts.
-    active: Option<(usize, Undo)>,
-}
-
-/// A victim, and what one window allows for it.
-struct Exposure {
-    window: usize,
-    pub victim: Victim,
-    kinds: Vec<Chaos>,
-}
-
-impl Exposure {
-    pub fn allows(&self, action: Action) -> bool {
-        // The test's own host has no programs, and cannot lose power.
-        self.kinds.contains(&action.kind())
-            && !(action.stops_programs() && self.victim.host == TEST_HOST)
-    }
-}
-
-/// By the victims' names.
-type Exposures = BTreeMap<String, Vec<Exposure>>;
 
 impl Injector {
-    pub fn new(schedule: Schedule, detail: Detail) -> Self {
-        let mut recorder = Recorder::default();
-        recorder.is_baseline = schedule.faults.is_empty();
-        recorder.ranker = (detail.has_points && recorder.is_baseline).then(Ranker::default);
+    pub fn new(schedule: &Schedule, detail: Detail) -> Self {
+        let is_baseline = schedule.faults.is_empty();
+        let mut recorder = Recorder::new(is_baseline);
+        if detail.has_points && is_baseline {
+            recorder.restart();
+        }
         Injector {
+            faults: schedule.faults.iter().cloned().map(Scheduled::new).collect(),
             records_points: detail.has_points,
             start: OnceCell::new(),
             windows: RefCell::default(),
-            targets: RefCell::default(),
-            faults: RefCell::new(schedule.faults.iter().map(|_| FaultState::default()).collect()),
             calls: RefCell::default(),
             recorder: recorder.into(),
-            trace: RefCell::new(Trace {
-                starts: vec![None; schedule.faults.len()],
-                ..Trace::default()
-            }),
-            schedule,
+            trace: RefCell::default(),
         }
     }
 
-    fn now(&self, sim: Sim) -> Duration {
-        self.start.get().map_or(Duration::ZERO, |start| sim.elapsed() - *start)
-    }
-
-    fn exposures(&self, victims: impl Fn(&Target) -> Vec<Victim>) -> Exposures {
-        let mut exposures = Exposures::new();
-        for (&window, Window { target, kinds, .. }) in self.windows.borrow().iter() {
-            for victim in victims(target) {
-                let same = exposures.entry(victim.programs.to_string()).or_default();
-                same.push(Exposure { window, victim, kinds: kinds.clone() });
+    /// Handles a `chaos` call. The returned function closes its window.
+    pub fn open_window(self: Rc<Self>, entry: EntryId, target: Target, kinds: &[Chaos]) -> Undo {
+        let window = WindowId(entry);
+        self.windows.borrow_mut().open(window, target, kinds.to_vec());
+        let allowances = kinds.iter().map(|kind| self.windows.borrow().allowance(window, *kind));
+        self.trace.borrow_mut().allowances.extend(allowances);
+        self.start.get_or_init(|| world().now());
+        let now = self.now();
+        for (index, scheduled) in self.indexed() {
+            if let Moment::Time(time) = scheduled.fault.moment
+                && time >= now
+            {
+                after(time - now, move |injector| injector.begin_without_call(index));
             }
         }
-        exposures
+        if self.faults.is_empty() {
+            for tick in TICKS.map(Duration::from_secs) {
+                after(tick, move |injector| injector.record_all(&Moment::Time(now + tick)));
+            }
+        }
+        Box::new(move || self.close_window(window))
     }
 
-    fn all_exposures(&self, sim: Sim) -> Exposures {
-        self.exposures(|target| {
-            sim.hosts_of(target).iter().flat_map(|host| Victim::all_on(sim, target, host)).collect()
-        })
+    fn close_window(&self, window: WindowId) {
+        self.windows.borrow_mut().close(window);
+        self.trace.borrow_mut().length = self.now();
+        for (index, _) in self.indexed() {
+            self.end_if(index, |own| own == window);
+        }
+    }
+
+    /// Must be called once, at the end of the run.
+    pub fn take_trace(&self) -> Trace {
+        let mut trace = self.trace.take();
+        if self.windows.borrow().any_is_open() {
+            trace.length = self.now();
+        }
+        trace.starts = self.faults.iter().map(Scheduled::outcome).collect();
+        self.recorder.take().finish(self.start.get().copied().unwrap_or_default(), &mut trace);
+        trace
     }
 
     /// Handles a call of a process. `event` is `None` for a name lookup.
-    pub fn on_call(&self, sim: Sim, process: usize, event: Option<&IoEvent>) {
-        let is_waiting = self.faults.borrow().iter().any(|fault| fault.entry.is_none());
-        if !is_waiting && self.recorder.borrow().ranker.is_none() {
+    pub fn on_call(&self, process: ProcessId, event: Option<&IoEvent>) {
+        if self.faults.iter().all(Scheduled::has_started) && !self.recorder.borrow().is_recording()
+        {
             return;
         }
-        if event.is_some_and(|event| event.operation == Operation::FileChange) {
-            // A kubelet also writes real files, but only to provide volumes.
-            if !sim.runs_user_code(process) {
-                return;
-            }
-            self.on_file_change(sim, process);
+        // A kubelet also writes real files, but only to provide volumes.
+        let is_file_change = event.is_some_and(|event| event.operation == Operation::FileChange);
+        if is_file_change && !user_code().runs_in(process) {
+            return;
         }
-        let exposures =
-            self.exposures(|target| Vec::from_iter(Victim::of_process(sim, target, process)));
+        let victim_of = |target: &Target| Vec::from_iter(Victim::of_process(target, process));
+        let exposures = self.windows.borrow().exposures(victim_of);
         for (name, exposures) in exposures {
-            let call = event.map_or(Call::Lookup, |event| call_of(sim, event));
-            let nth = self.calls.borrow_mut().next(hash((&name, counted_as(&call)))) + 1;
-            self.recorder.borrow_mut().record_call(
-                sim,
-                &exposures,
-                (nth, &call),
-                event,
-                self.now(sim),
-            );
-            for (index, fault) in self.schedule.faults.iter().enumerate() {
-                if fault.victim == name && self.is_due(index, (nth, &call), event) {
-                    let (nth, description) = match fault.moment {
-                        Moment::Call(nth, _) if !fault.words.is_empty() => {
-                            (nth, format!(" containing {}", fault.words.join(" ")))
-                        }
-                        _ => (nth, event.map(describe).unwrap_or_default()),
-                    };
-                    sim.log_detail(format!("{name}: {} {call}{description}", ordinal(nth)));
-                    self.begin_at_call(sim, index, &exposures, event);
+            let observed = self.calls.borrow_mut().count(&name, event);
+            self.recorder.borrow_mut().record_call(&exposures, &observed, self.now());
+            for (index, scheduled) in self.indexed() {
+                if scheduled.fault.victim == name && scheduled.is_due(&observed) {
+                    self.log_call(index, &observed);
+                    self.begin_at_call(index, &exposures, event);
                 }
             }
         }
     }
 
-    /// Counts a call of a fault's victim. Returns whether the fault starts at it.
-    fn is_due(&self, index: usize, (nth, call): (u32, &Call), event: Option<&IoEvent>) -> bool {
-        let fault = &self.schedule.faults[index];
-        let state = &mut self.faults.borrow_mut()[index];
-        let Moment::Call(wanted_nth, wanted) = &fault.moment else { return false };
-        if counted_as(wanted) != counted_as(call)
-            || state.entry.is_some()
-            || state.deferred.is_some()
-        {
-            return false;
-        }
-        let Some(message) = event.and_then(|event| event.message.as_ref()) else {
-            let is_too_late =
-                *wanted == Call::FileChange && wanted != call && !self.is_from_0_5(fault);
-            return nth == *wanted_nth && !is_too_late;
+    fn log_call(&self, index: FaultIndex, observed: &Observed<'_>) {
+        let fault = &self.get(index).fault;
+        let (nth, description) = match fault.moment {
+            Moment::Call(nth, _) if !fault.words.is_empty() => {
+                (nth, format!(" containing {}", fault.words.join(" ")))
+            }
+            _ => (observed.nth, observed.describe()),
         };
-        if !fault.words.iter().all(|word| pins::contains(&message.head, word)) {
-            return false;
-        }
-        state.messages.push(message.head.clone());
-        state.messages.len() == *wanted_nth as usize
+        report().detail(format!(
+            "{}: {} {}{description}",
+            fault.victim,
+            ordinal(nth),
+            observed.call
+        ));
     }
 
-    /// Release 0.5.0 killed async code at once, and failed the file changes that it still made.
-    /// Its schedules show their bugs only in that way.
-    fn is_from_0_5(&self, fault: &Fault) -> bool {
-        let is_after_change = matches!(fault.moment, Moment::Call(_, Call::AfterFileChange));
-        !self.schedule.stops_at_awaits && fault.words.is_empty() && !is_after_change
-    }
-
-    fn begin_at_call(
-        &self,
-        sim: Sim,
-        index: usize,
-        exposures: &[Exposure],
-        event: Option<&IoEvent>,
-    ) {
-        let fault = &self.schedule.faults[index];
-        let Some(event) = event else { return self.begin(sim, index, exposures, None) };
-        let is_unstoppable = !event.can_stop && sim.runs_user_code(event.process);
-        if fault.action == Action::PowerOff && event.operation == Operation::Write {
+    fn begin_at_call(&self, index: FaultIndex, exposures: &[Exposure], event: Option<&IoEvent>) {
+        let action = self.get(index).fault.action;
+        let Some(event) = event else { return self.begin(index, exposures, None) };
+        let is_async = !event.can_stop && user_code().runs_in(event.process);
+        if action == Action::PowerOff && event.operation == Operation::Write {
             // An immediate power loss would discard the packet.
-            return self.defer(sim, index, event.process, SEND_DELAY);
-        }
-        if fault.action.stops_programs() && is_unstoppable {
-            if matches!(fault.moment, Moment::Call(_, Call::FileChange)) {
-                warn_of_async_code(sim, fault);
-            } else if fault.action != Action::Pause {
-                self.faults.borrow_mut()[index].deferred = Some(event.process);
-                return self.defer(sim, index, event.process, Duration::ZERO);
-            }
-        }
-        self.begin(sim, index, exposures, Request::of(sim, event));
-    }
-
-    /// Pauses a process, and starts a fault after `delay`.
-    fn defer(&self, sim: Sim, index: usize, process: usize, delay: Duration) {
-        let Some(process) = sim.unit_of(process).map(|unit| unit.process()) else { return };
-        sim.world.pause(&process);
-        after(sim, delay, move |injector| {
-            sim.world.resume(&process);
-            injector.faults.borrow_mut()[index].deferred = None;
-            injector.begin_at(sim, index, &injector.schedule.faults[index].moment);
-        });
-    }
-
-    fn on_file_change(&self, sim: Sim, process: usize) {
-        for (index, fault) in self.schedule.faults.iter().enumerate() {
-            if self.faults.borrow()[index].deferred == Some(process) {
-                self.trace.borrow_mut().has_late_change = true;
-                if self.is_from_0_5(fault) {
-                    warn_of_async_code(sim, fault);
-                    self.begin_at(sim, index, &fault.moment);
-                }
-            }
+            defer(index, event.process, SEND_DELAY);
+        } else if is_async && action.traits().stops_programs && action != Action::Pause {
+            defer(index, event.process, Duration::ZERO);
+        } else {
+            self.begin(index, exposures, Request::of(event));
         }
     }
 
-    /// Records a point for every victim, without a call.
-    fn record_all(&self, sim: Sim, moment: &Moment) {
-        if self.recorder.borrow().ranker.is_some() {
-            for exposures in self.all_exposures(sim).values() {
-                self.recorder.borrow_mut().record_time(exposures, moment, self.now(sim));
-            }
+    fn begin_without_call(&self, index: FaultIndex) {
+        let exposures = self.windows.borrow().all_exposures();
+        if let Some(exposures) = exposures.get(&self.get(index).fault.victim) {
+            self.begin(index, exposures, None);
         }
     }
 
-    /// Starts a fault if it is due at this moment.
-    fn begin_at(&self, sim: Sim, index: usize, moment: &Moment) {
-        if let Some(fault) = self.schedule.faults.get(index).filter(|fault| fault.moment == *moment)
-            && let Some(exposures) = self.all_exposures(sim).get(&fault.victim)
-        {
-            self.begin(sim, index, exposures, None);
-        }
-    }
-
-    fn begin(&self, sim: Sim, index: usize, exposures: &[Exposure], request: Option<Request>) {
-        let fault = &self.schedule.faults[index];
+    /// Starts a fault, unless it has started, no window allows it, or its peer does not exist.
+    fn begin(&self, index: FaultIndex, exposures: &[Exposure], request: Option<Request>) {
+        let scheduled = self.get(index);
+        let fault = &scheduled.fault;
         let allowing =
             Vec::from_iter(exposures.iter().filter(|exposure| exposure.allows(fault.action)));
         let Some(Exposure { window, victim, .. }) = allowing.first() else { return };
-        let has_peer = fault.peer.as_ref().is_none_or(|peer| sim.target_names().contains(peer));
-        if !has_peer || self.faults.borrow()[index].entry.is_some() {
+        let has_peer = fault.peer.as_ref().is_none_or(|peer| target_names().contains(peer));
+        if !has_peer || scheduled.has_started() {
             return;
         }
-        let kind = fault.action.kind();
-        let messages = std::mem::take(&mut self.faults.borrow_mut()[index].messages);
-        let allowance =
-            |exposure: &&Exposure| self.windows.borrow()[&exposure.window].allowance(kind);
-        self.trace.borrow_mut().starts[index] = Some(Start {
-            at: self.now(sim),
-            allowances: allowing.iter().map(allowance).collect(),
-            has_effect: false,
-            anchor: messages.split_last().map(|(message, earlier)| Anchor::new(message, earlier)),
-        });
-        self.faults.borrow_mut()[index].entry = Some(sim.state().entries.borrow().len());
-        let undo = victim.clone().inject(sim, injected(fault, request));
-        self.faults.borrow_mut()[index].active = Some((*window, undo));
+        let allowances = allowing
+            .iter()
+            .map(|exposure| self.windows.borrow().allowance(exposure.window, fault.action.kind()))
+            .collect();
+        let start =
+            Start { at: self.now(), allowances, has_effect: false, anchor: scheduled.anchor() };
+        let peer = fault.peer.as_ref().map(Target::from);
+        let injection = Injection { peer, request, ..Injection::at_full_strength(fault.action) };
+        scheduled.start(*window, start, || victim.clone().inject(injection));
         self.restart_recording(index);
-        after(sim, OVERLAP_DELAY, move |injector| {
-            if injector.is_last(index) {
-                injector.record_all(sim, &Moment::DuringPrevious);
-            }
-            injector.begin_at(sim, index + 1, &Moment::DuringPrevious);
-        });
-        after(sim, fault.duration, move |injector| injector.end(index));
-        after(sim, fault.duration + RECOVERY, move |injector| {
-            if injector.is_last(index) {
-                injector.recorder.borrow_mut().ranker = None;
+        after(OVERLAP_DELAY, move |injector| injector.overlap(index));
+        after(fault.duration, move |injector| injector.end_if(index, |_| true));
+        after(fault.duration + RECOVERY, move |injector| {
+            if injector.successor(index).is_none() {
+                injector.recorder.borrow_mut().stop();
             }
         });
     }
 
-    fn end(&self, index: usize) {
-        let active = self.faults.borrow_mut()[index].active.take();
-        if let Some((_, undo)) = active {
-            undo();
+    /// Reaches [`Moment::DuringPrevious`] for the fault after `previous`, or for one that a search could add.
+    fn overlap(&self, previous: FaultIndex) {
+        match self.successor(previous) {
+            None => self.record_all(&Moment::DuringPrevious),
+            Some(next) if self.get(next).fault.moment == Moment::DuringPrevious => {
+                self.begin_without_call(next);
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn end_if(&self, index: FaultIndex, selects: impl FnOnce(WindowId) -> bool) {
+        if self.get(index).end_if(selects) {
             self.restart_recording(index);
         }
     }
 
-    fn is_last(&self, index: usize) -> bool {
-        index + 1 == self.schedule.faults.len()
+    /// Records a point for every victim, without a call.
+    fn record_all(&self, moment: &Moment) {
+        if self.recorder.borrow().is_recording() {
+            for exposures in self.windows.borrow().all_exposures().values() {
+                self.recorder.borrow_mut().record_time(exposures, moment, self.now());
+            }
+        }
     }
 
     /// The first calls during and after the last fault count as new, even if they are routine.
-    fn restart_recording(&self, index: usize) {
-        if self.records_points && self.is_last(index) {
-            self.recorder.borrow_mut().ranker = Some(Ranker::default());
+    fn restart_recording(&self, index: FaultIndex) {
+        if self.records_points && self.successor(index).is_none() {
+            self.recorder.borrow_mut().restart();
         }
     }
-}
 
-impl Window {
-    fn allowance(&self, kind: Chaos) -> Allowance {
-        Allowance { target: self.label.clone(), kind: format!("{kind:?}") }
+    fn now(&self) -> Duration {
+        self.start.get().map_or(Duration::ZERO, |start| world().now() - *start)
+    }
+
+    fn get(&self, index: FaultIndex) -> &Scheduled {
+        &self.faults[index.0]
+    }
+
+    fn successor(&self, index: FaultIndex) -> Option<FaultIndex> {
+        Some(FaultIndex(index.0 + 1)).filter(|next| next.0 < self.faults.len())
+    }
+
+    fn indexed(&self) -> impl Iterator<Item = (FaultIndex, &Scheduled)> {
+        (0..).map(FaultIndex).zip(&self.faults)
     }
 }
 
-/// A search injects each kind at its full strength.
-fn injected(fault: &Fault, request: Option<Request>) -> Injected {
-    let peer = || Target::from(fault.peer.as_ref().expect("a partial partition has a peer"));
-    match fault.action {
-        Action::Kill => Injected::Kill,
-        Action::Pause => Injected::Pause,
-        Action::PowerOff => Injected::PowerLoss,
-        Action::Isolate => Injected::Partition,
-        Action::LoseReply => Injected::LostReply(request),
-        Action::DelayPackets => Injected::Latency(Duration::from_secs(1)),
-        Action::DropPackets => Injected::PacketLoss { rate: 0.5 },
-        Action::ClockForward => Injected::ClockSkew { seconds: 30.0 },
-        Action::ClockBack => Injected::ClockSkew { seconds: -30.0 },
-        Action::SlowDisk => Injected::SlowDisk(Duration::from_secs(1)),
-        Action::Cut => Injected::PartialPartition(peer(), Direction::Both),
-        Action::CutOutgoing => Injected::PartialPartition(peer(), Direction::Outgoing),
-        Action::CutIncoming => Injected::PartialPartition(peer(), Direction::Incoming),
-        Action::Reset => Injected::ConnectionReset,
-        Action::FailLookups => Injected::DnsFailure,
-        Action::Duplicate => Injected::DuplicateDatagrams,
-        Action::Reorder => Injected::ReorderDatagrams,
-        Action::Terminate => Injected::Terminate,
-        Action::FillDisk => Injected::FullDisk,
-    }
+/// Pauses a process, and starts a fault after `delay`.
+fn defer(index: FaultIndex, process: ProcessId, delay: Duration) {
+    let Some(process) = units().of(process).map(|unit| unit.process()) else { return };
+    world().pause(&process);
+    after(delay, move |injector| {
+        world().resume(&process);
+        injector.begin_without_call(index);
+    });
 }
 
-fn warn_of_async_code(sim: Sim, fault: &Fault) {
-    let result = match fault.action {
-        Action::Pause => "so the change happens before the pause",
-        _ => "so the change fails with an I/O error, which a real crash would not cause",
-    };
-    sim.warn(format!(
-        "\"{fault}\" cannot stop async code at a file change, {result}. Search again, or run the \
-         host with `Program::function`"
-    ));
-}
-
-fn call_of(sim: Sim, event: &IoEvent) -> Call {
-    let Some(message) = &event.message else {
-        return match event.operation {
-            Operation::Sync => Call::Sync,
-            _ if event.can_stop => Call::FileChange,
-            _ => Call::AfterFileChange,
-        };
-    };
-    let peer = sim.unit_of(message.peer).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
-    if event.operation == Operation::Write { Call::WriteTo(peer) } else { Call::ReadFrom(peer) }
-}
-
-fn counted_as(call: &Call) -> &Call {
-    if *call == Call::AfterFileChange { &Call::FileChange } else { call }
-}
-
-/// Helps the reader to recognise a call.
-fn describe(event: &IoEvent) -> String {
-    let Some(message) = &event.message else { return String::new() };
-    match words(&message.head).join(" ").as_str() {
-        "" => format!(" (size {})", message.size),
-        words => format!(" (size {}, words \"{words}\")", message.size),
-    }
-}
-
-fn after(sim: Sim, delay: Duration, action: impl FnOnce(&Injector) + Send + 'static) {
-    sim.world.spawn(async move {
+fn after(delay: Duration, action: impl FnOnce(&Injector) + Send + 'static) {
+    world().spawn(async move {
         if !delay.is_zero() {
             sleep(delay).await;
         }
-        action(&sim.injector());
+        action(&state::get::<Injector>());
     });
 }

@@ -3,16 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness_sim::io_events::IoEvent;
+use harness_sim::ProcessId;
 
-use super::Exposure;
-use crate::Sim;
-use crate::faults::{Request, Victim};
-use crate::hosts::TEST_HOST;
+use super::calls::Observed;
+use super::windows::Exposure;
+use crate::faults::datagrams;
+use crate::faults::victim::{Request, Victim};
+use crate::hosts::units::units;
+use crate::model::kinds::Action;
+use crate::model::naming::TEST_HOST;
+use crate::model::schedule::{Call, Moment};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::points::{Point, Rank, Ranker};
-use crate::search::shared::schedule::{Action, Call, Moment};
 use crate::search::shared::trace::{Counts, Trace};
+use crate::state::{config, world};
 
 /// A fault this close to the end of chaos comes after the test's work.
 const LAST_MOMENT: Duration = Duration::from_millis(2);
@@ -25,8 +29,8 @@ const CAUSING_CALLS: usize = 3;
 #[derive(Default)]
 pub(super) struct Recorder {
     /// `None` while no points are recorded.
-    pub ranker: Option<Ranker>,
-    pub is_baseline: bool,
+    ranker: Option<Ranker>,
+    is_baseline: bool,
     points: Vec<Point>,
     victims: BTreeMap<String, Usage>,
     counts: Counts,
@@ -38,22 +42,32 @@ struct Usage {
 }
 
 impl Recorder {
-    /// `event` is `None` for a name lookup.
-    pub fn record_call(
-        &mut self,
-        sim: Sim,
-        exposures: &[Exposure],
-        (nth, call): (u32, &Call),
-        event: Option<&IoEvent>,
-        at: Duration,
-    ) {
+    pub fn new(is_baseline: bool) -> Self {
+        Recorder { is_baseline, ..Recorder::default() }
+    }
+
+    /// Records points from now on, and ranks them as if there had been no earlier calls.
+    pub fn restart(&mut self) {
+        self.ranker = Some(Ranker::default());
+    }
+
+    pub fn stop(&mut self) {
+        self.ranker = None;
+    }
+
+    pub fn is_recording(&self) -> bool {
+        self.ranker.is_some()
+    }
+
+    pub fn record_call(&mut self, exposures: &[Exposure], observed: &Observed<'_>, at: Duration) {
         let Some(ranker) = &mut self.ranker else { return };
-        let message = event.and_then(|event| event.message.as_ref());
+        let Observed { ref call, nth, event } = *observed;
+        let message = observed.message();
         let mut actions = allowed_actions(exposures);
         actions.retain(|action| match action {
             Action::FailLookups => event.is_none(),
             _ if event.is_none() => false,
-            Action::LoseReply => event.is_some_and(|event| Request::of(sim, event).is_some()),
+            Action::LoseReply => event.is_some_and(|event| Request::of(event).is_some()),
             Action::Reset => message.is_some_and(|message| !message.is_datagram),
             Action::Duplicate | Action::Reorder => {
                 message.is_some_and(|message| message.is_datagram)
@@ -63,14 +77,16 @@ impl Recorder {
         if event.is_none() && actions.is_empty() {
             return;
         }
-        let name = exposures[0].victim.programs.to_string();
+        let name = exposures[0].victim.name();
         let rank = match event {
             Some(_) => ranker.rank(&name, Some(call), message),
             // It must not count as the predecessor of the victim's next call.
             None => ranker.rank(&format!("lookups of {name}"), Some(call), None),
         };
         self.counts.calls += usize::from(event.is_some());
-        if *call == Call::AfterFileChange && actions.iter().any(|action| action.stops_programs()) {
+        if *call == Call::AfterFileChange
+            && actions.iter().any(|action| action.traits().stops_programs)
+        {
             self.counts.async_changes += 1;
         }
         if rank.is_new {
@@ -79,7 +95,7 @@ impl Recorder {
                 cause.rank.is_repeat = false;
             }
         }
-        let peer = message.map(|message| place_of(sim, message.peer));
+        let peer = message.map(|message| place_of(message.peer));
         let peers = Vec::from_iter(peer.filter(|peer| *peer != exposures[0].victim.host));
         self.add(exposures, Moment::Call(nth, call.clone()), actions, peers, at, rank);
     }
@@ -87,7 +103,7 @@ impl Recorder {
     /// Records a point without a call.
     pub fn record_time(&mut self, exposures: &[Exposure], moment: &Moment, at: Duration) {
         let Some(ranker) = &mut self.ranker else { return };
-        let name = exposures[0].victim.programs.to_string();
+        let name = exposures[0].victim.name();
         if !self.points.iter().any(|point| point.moment == *moment && point.victim == name) {
             let rank = ranker.rank(&name, None, None);
             let mut actions = allowed_actions(exposures);
@@ -106,7 +122,7 @@ impl Recorder {
         rank: Rank,
     ) {
         let victim = &exposures[0].victim;
-        let name = victim.programs.to_string();
+        let name = victim.name();
         let usage = self.victims.entry(name.clone());
         let usage =
             usage.or_insert_with(|| Usage { victim: victim.clone(), peers: BTreeSet::new() });
@@ -125,10 +141,10 @@ impl Recorder {
     }
 
     /// Moves the points into `trace`. `start` is the time at which chaos began.
-    pub fn finish(self, sim: Sim, start: Duration, trace: &mut Trace) {
+    pub fn finish(self, start: Duration, trace: &mut Trace) {
         let Recorder { mut points, victims, mut counts, is_baseline, .. } = self;
         let reaches =
-            BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(sim, usage))));
+            BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(usage))));
         for point in &mut points {
             if !matches!(point.moment, Moment::Call(..)) {
                 point.peers = victims[&point.victim].peers.iter().cloned().collect();
@@ -140,7 +156,7 @@ impl Recorder {
                 matches!(point.moment, Moment::Call(..)) || point.at + LAST_MOMENT < trace.length;
             is_in_time && !point.actions.is_empty()
         });
-        let config = &sim.state().config;
+        let config = &config();
         let durations = Durations::of(config);
         for point in &points {
             counts.points_without_repeats += usize::from(!point.rank.is_repeat);
@@ -159,12 +175,12 @@ impl Recorder {
 
 fn allowed_actions(exposures: &[Exposure]) -> Vec<Action> {
     let is_allowed = |action: &Action| exposures.iter().any(|exposure| exposure.allows(*action));
-    Action::ALL.into_iter().filter(is_allowed).collect()
+    Action::ALL.iter().copied().filter(is_allowed).collect()
 }
 
 /// Returns the pod or host of a process.
-fn place_of(sim: Sim, process: usize) -> String {
-    let Some(unit) = sim.unit_of(process) else { return TEST_HOST.to_owned() };
+fn place_of(process: ProcessId) -> String {
+    let Some(unit) = units().of(process) else { return TEST_HOST.to_owned() };
     unit.pod.as_ref().map_or(&unit.host, |pod| &pod.alias).clone()
 }
 
@@ -178,17 +194,17 @@ struct Reach {
 }
 
 impl Reach {
-    fn of(sim: Sim, Usage { victim, peers }: &Usage) -> Self {
-        let units = sim.state().processes.borrow().clone();
-        let processes = units.iter().filter(|(_, unit)| victim.programs.covers(sim, unit));
+    fn of(Usage { victim, peers }: &Usage) -> Self {
+        let units = units().history();
+        let processes = units.iter().filter(|(_, unit)| victim.programs.covers(unit));
         let processes = Vec::from_iter(processes.map(|(process, _)| *process));
         Reach {
             has_tcp: victim.host == TEST_HOST
-                || processes.iter().any(|id| sim.world.has_used_tcp(*id)),
+                || processes.iter().any(|id| world().has_used_tcp(*id)),
             has_one_peer: peers.len() == 1,
-            handles_termination: processes.iter().any(|id| sim.world.handles_termination(*id)),
-            last_disk_use: sim.world.last_disk_use(&victim.host),
-            last_datagram: sim.last_datagram(&victim.network()),
+            handles_termination: processes.iter().any(|id| world().handles_termination(*id)),
+            last_disk_use: world().last_disk_use(&victim.host),
+            last_datagram: datagrams::last_use(&victim.network()),
         }
     }
 

@@ -1,107 +1,89 @@
-//! The injector's entry points for the rest of the run: `chaos` calls, new processes and the run's end.
+//! A *window* is the time from a `chaos` call to its end. It says what may fail.
 
-use std::rc::Rc;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use harness_sim::Process;
+use crate::faults::victim::Victim;
+use crate::hosts::target::Target;
+use crate::model::kinds::{Action, Chaos};
+use crate::model::naming::TEST_HOST;
+use crate::model::schedule::ordinal;
+use crate::search::shared::counter::Counter;
+use crate::search::shared::trace::Allowance;
+use crate::state::report::EntryId;
 
-use super::{Injector, Window, after};
-use crate::search::shared::schedule::{Action, Moment, ordinal};
-use crate::search::shared::trace::Trace;
-use crate::{Chaos, Sim, Target};
+/// The log entry of the `chaos` call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WindowId(pub EntryId);
 
-/// The seconds into a window that are points even for a victim without any I/O.
-const TICKS: [u64; 6] = [0, 1, 4, 16, 64, 256];
+#[derive(Default)]
+pub(super) struct Windows {
+    open: BTreeMap<WindowId, Window>,
+    /// The number of windows so far for each target.
+    targets: Counter<String>,
+}
 
-impl Sim {
-    pub(crate) fn open_window(self, entry: usize, target: Target, kinds: Vec<Chaos>) {
-        let injector = self.injector();
-        let mut label = target.to_string();
-        injector.targets.borrow_mut().push(label.clone());
-        let calls = injector.targets.borrow().iter().filter(|known| **known == label).count();
-        if calls > 1 {
-            label += &format!(" ({} `chaos` call)", ordinal(calls as u32));
-        }
-        let window = Window { target, label, kinds };
-        injector
-            .trace
-            .borrow_mut()
-            .allowances
-            .extend(window.kinds.iter().map(|kind| window.allowance(*kind)));
-        injector.windows.borrow_mut().insert(entry, window);
-        if injector.start.set(self.elapsed()).is_ok() {
-            self.observe_io();
-        }
-        let now = injector.now(self);
-        for (index, fault) in injector.schedule.faults.iter().enumerate() {
-            if let Moment::Time(time) = fault.moment
-                && time >= now
-            {
-                after(self, time - now, move |injector| {
-                    injector.begin_at(self, index, &Moment::Time(time))
-                });
-            }
-        }
-        if injector.schedule.faults.is_empty() {
-            for tick in TICKS.map(Duration::from_secs) {
-                after(self, tick, move |injector| {
-                    injector.record_all(self, &Moment::Time(now + tick))
-                });
-            }
-        }
+struct Window {
+    target: Target,
+    /// The target, and the number of the call if that is ambiguous.
+    label: String,
+    kinds: Vec<Chaos>,
+}
+
+/// A victim, and what one window allows for it.
+pub(super) struct Exposure {
+    pub window: WindowId,
+    pub victim: Victim,
+    kinds: Vec<Chaos>,
+}
+
+impl Exposure {
+    pub fn allows(&self, action: Action) -> bool {
+        // The test's own host has no programs, and cannot lose power.
+        self.kinds.contains(&action.kind())
+            && !(action.traits().stops_programs && self.victim.host == TEST_HOST)
+    }
+}
+
+/// By the victims' names. No list is empty.
+pub(super) type Exposures = BTreeMap<String, Vec<Exposure>>;
+
+impl Windows {
+    pub fn open(&mut self, id: WindowId, target: Target, kinds: Vec<Chaos>) {
+        let label = match self.targets.next(target.to_string()) {
+            0 => target.to_string(),
+            earlier => format!("{target} ({} `chaos` call)", ordinal(earlier + 1)),
+        };
+        let earlier = self.open.insert(id, Window { target, label, kinds });
+        assert!(earlier.is_none(), "a window opens once");
     }
 
-    pub(crate) fn close_window(self, entry: usize) {
-        let injector = self.injector();
-        injector.windows.borrow_mut().remove(&entry);
-        injector.trace.borrow_mut().length = injector.now(self);
-        for index in 0..injector.schedule.faults.len() {
-            if injector.faults.borrow()[index]
-                .active
-                .as_ref()
-                .is_some_and(|(window, _)| *window == entry)
-            {
-                injector.end(index);
+    pub fn close(&mut self, id: WindowId) {
+        self.open.remove(&id).expect("a window closes once");
+    }
+
+    pub fn any_is_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
+    pub fn allowance(&self, id: WindowId, kind: Chaos) -> Allowance {
+        Allowance { target: self.open[&id].label.clone(), kind: format!("{kind:?}") }
+    }
+
+    /// `victims` selects from the target of each open window.
+    pub fn exposures(&self, victims: impl Fn(&Target) -> Vec<Victim>) -> Exposures {
+        let mut exposures = Exposures::new();
+        for (&window, Window { target, kinds, .. }) in &self.open {
+            for victim in victims(target) {
+                let same = exposures.entry(victim.name()).or_default();
+                same.push(Exposure { window, victim, kinds: kinds.clone() });
             }
         }
+        exposures
     }
 
-    pub(crate) fn take_trace(self) -> Trace {
-        let state = self.state();
-        let Some(injector) = &state.injector else { return Trace::default() };
-        let mut trace = injector.trace.take();
-        if !injector.windows.borrow().is_empty() {
-            trace.length = injector.now(self);
-        }
-        let reports = self.world.faults();
-        for (index, fault) in injector.schedule.faults.iter().enumerate() {
-            if let Some((start, entry)) =
-                trace.starts[index].as_mut().zip(injector.faults.borrow()[index].entry)
-            {
-                let is_void = fault.action == Action::Pause && fault.duration.is_zero();
-                start.has_effect = state.entries.borrow()[entry].has_effect(&reports) && !is_void;
-            }
-        }
-        injector.recorder.take().finish(
-            self,
-            injector.start.get().copied().unwrap_or_default(),
-            &mut trace,
-        );
-        trace
-    }
-
-    /// Applies the schedule's options to a process with the user's code.
-    pub(crate) fn apply_variations(self, process: &Process) {
-        let Some(injector) = &self.state().injector else { return };
-        if injector.schedule.splits_reads {
-            self.world.split_reads(process);
-        }
-        if injector.schedule.yields_at_locks {
-            self.world.yield_at_locks(process);
-        }
-    }
-
-    pub(super) fn injector(self) -> Rc<Injector> {
-        self.state().injector.clone().expect("the run has a schedule")
+    pub fn all_exposures(&self) -> Exposures {
+        self.exposures(|target| {
+            target.hosts().iter().flat_map(|host| Victim::all_on(target, host)).collect()
+        })
     }
 }

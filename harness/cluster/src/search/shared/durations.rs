@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use super::points::Point;
-use super::schedule::Action;
-use crate::Builder;
+use crate::model::config::Config;
+use crate::model::kinds::Action;
 
 const DEFAULT_DURATIONS: Durations = Durations {
     // Shorter than typical election timeouts.
@@ -21,7 +21,7 @@ pub(crate) struct Durations {
 }
 
 /// A fault that could start at a point.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Choice<'a> {
     pub action: Action,
     pub peer: Option<&'a String>,
@@ -29,8 +29,8 @@ pub(crate) struct Choice<'a> {
 }
 
 impl Durations {
-    pub fn of(builder: &Builder) -> Self {
-        let range = builder.fault_durations.as_ref();
+    pub fn of(config: &Config) -> Self {
+        let range = config.fault_durations.as_ref();
         range.map_or(DEFAULT_DURATIONS, |range| Durations {
             short: *range.start(),
             long: *range.end(),
@@ -55,7 +55,7 @@ impl Durations {
                 _ => vec![self.short, self.long],
             };
             durations.dedup();
-            let peers = match action.peer_word() {
+            let peers = match action.traits().peer_word {
                 Some(_) => Vec::from_iter(point.peers.iter().map(Some)),
                 None => vec![None],
             };
@@ -68,5 +68,11 @@ impl Durations {
 }
 
 pub(crate) fn is_instant(point: &Point, action: Action) -> bool {
-    action == Action::Reset || (point.is_pod && matches!(action, Action::Kill | Action::Terminate))
+    action.traits().is_instant
+        || (point.is_pod && matches!(action, Action::Kill | Action::Terminate))
+}
+
+/// Schedules have whole milliseconds.
+pub(crate) fn whole_millis(time: Duration) -> Duration {
+    Duration::from_millis(time.as_millis() as u64)
 }

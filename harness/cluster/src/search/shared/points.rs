@@ -12,12 +12,10 @@ use std::time::Duration;
 use harness_sim::io_events::Message;
 use serde::{Deserialize, Serialize};
 
-use super::schedule::{Action, Call, Moment};
-
-/// Shorter runs of letters also occur in binary counters.
-const WORD_MIN: usize = 3;
-/// Only the words in this many bytes tell messages apart.
-const COMPARED_BYTES: usize = 96;
+use super::counter::{Counter, log};
+use crate::model::kinds::Action;
+use crate::model::message::words;
+use crate::model::schedule::{Call, Moment};
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Point {
@@ -35,7 +33,7 @@ pub(crate) struct Point {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Rank {
-    pub class: u64,
+    pub class: Class,
     /// 0 for something new. It grows with the logarithm of the number of similar points before.
     pub level: u32,
     /// A repeat gets faults only from the budget that the other stages leave.
@@ -44,17 +42,21 @@ pub(crate) struct Rank {
     pub is_new: bool,
 }
 
+/// A hash of a call's victim, its shape and its words.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Class(u64);
+
 #[derive(Default)]
 pub(crate) struct Ranker {
     /// A hash of each victim's previous call.
     previous: BTreeMap<u64, u64>,
     /// The number of shapes of each kind of call.
-    shape_counts: Counter,
+    shape_counts: Counter<u64>,
     /// The number of classes of each shape.
-    class_counts: Counter,
+    class_counts: Counter<u64>,
     /// The position of each shape and class among its siblings.
     positions: BTreeMap<u64, u32>,
-    occurrences: Counter,
+    occurrences: Counter<u64>,
 }
 
 impl Ranker {
@@ -72,38 +74,20 @@ impl Ranker {
         // A chatty connection must not crowd out the others, even if all its messages differ.
         let level = log(repeats) + log(variants) + log(shapes / 8);
         let is_kept = [repeats, variants].iter().all(|it| *it <= 4 || it.is_power_of_two());
-        Rank { class, level, is_repeat: !is_kept, is_new: repeats == 0 && variants == 0 }
+        Rank {
+            class: Class(class),
+            level,
+            is_repeat: !is_kept,
+            is_new: repeats == 0 && variants == 0,
+        }
     }
-}
-
-#[derive(Default)]
-pub(crate) struct Counter(BTreeMap<u64, u32>);
-
-impl Counter {
-    /// Returns how often `key` has been counted before.
-    pub fn next(&mut self, key: u64) -> u32 {
-        let count = self.0.entry(key).or_default();
-        std::mem::replace(count, *count + 1)
-    }
-}
-
-/// Maps 0, 1, 2, 3, 4 to 0, 1, 2, 2, 3.
-pub(crate) fn log(count: u32) -> u32 {
-    u32::BITS - count.leading_zeros()
 }
 
 /// The result is only compared for equality, so it need not be stable between Rust releases.
-pub(crate) fn hash(value: impl Hash) -> u64 {
+fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
-}
-
-/// Returns the readable words of a message.
-pub(crate) fn words(bytes: &[u8]) -> Vec<&str> {
-    let bytes = &bytes[..bytes.len().min(COMPARED_BYTES)];
-    let runs = bytes.split(|byte| !byte.is_ascii_alphabetic()).filter(|run| run.len() >= WORD_MIN);
-    runs.filter_map(|run| str::from_utf8(run).ok()).collect()
 }
 
 #[test]
@@ -112,7 +96,7 @@ fn rare_message_ranks_before_later_heartbeats() {
     let mut level = |text: String| {
         let flow = [([10, 0, 0, 1], 1).into(); 2];
         let message = Message {
-            peer: 0,
+            peer: harness_sim::ProcessId(0),
             is_client: true,
             is_datagram: false,
             flow,

@@ -3,27 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use harness_sim::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::pins::Anchor;
 use super::points::Point;
-use super::schedule::Schedule;
+use crate::model::outcome::Transcript;
+use crate::model::schedule::Schedule;
 
-/// What a run records besides its result. None of it changes the run.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Detail {
-    /// The points for further faults.
-    pub has_points: bool,
-    /// The messages for a report, and the artifacts of a failure.
-    pub has_report: bool,
-    /// Whether it writes artifacts even if it passes.
-    pub is_replay: bool,
-}
-
-impl Detail {
-    pub const RESULT: Detail = Detail { has_points: false, has_report: false, is_replay: false };
-    pub const POINTS: Detail = Detail { has_points: true, ..Detail::RESULT };
-    pub const REPORT: Detail = Detail { has_report: true, ..Detail::RESULT };
+/// Everything that remains of a run.
+pub(crate) struct Execution<T> {
+    pub result: Result<T, String>,
+    pub digest: Digest,
+    pub transcript: Transcript,
+    pub trace: Trace,
 }
 
 /// One kind of fault in one `chaos` call.
@@ -50,8 +43,6 @@ pub(crate) struct Trace {
     /// By the fault's index.
     pub(crate) starts: Vec<Option<Start>>,
     pub(crate) allowances: BTreeSet<Allowance>,
-    /// Whether async code changed a file between a kill and the `await` at which it took effect.
-    pub(crate) has_late_change: bool,
     /// The time from the start of chaos to its end.
     pub(crate) length: Duration,
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.

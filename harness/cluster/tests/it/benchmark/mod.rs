@@ -4,6 +4,8 @@
 //! cargo test -p anatomy-cluster --test it benchmark -- --ignored --nocapture
 //! ```
 
+#![allow(unsafe_code, reason = "calls C functions")]
+
 mod network_faults;
 mod one_fault;
 mod process_faults;
@@ -26,7 +28,10 @@ const SEEDS: u64 = 500;
 const KINDS: &[Chaos] = Chaos::ANY;
 
 /// What `search_finds_the_bug` has printed in each release. Never edit these files.
-const STORED: [&str; 1] = [include_str!("../../stored/0be81dd9/benchmark.txt")];
+const STORED: [&str; 2] = [
+    include_str!("../../stored/0be81dd9/benchmark.txt"),
+    include_str!("../../stored/f07761f2/benchmark.txt"),
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Version {

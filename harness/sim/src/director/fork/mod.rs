@@ -22,9 +22,7 @@ use harness_env::real::HANGUP_THREAD;
 use crate::process::task;
 use crate::state::with_run;
 
-#[doc(hidden)]
 pub use crate::thread::os::{cpu_time, is_run_process};
-#[doc(hidden)]
 pub use run_process::{RunProcess, kill_with_parent};
 
 /// The thread of the run, and the one that waits for its end.
@@ -33,10 +31,8 @@ const THREADS_MAX: usize = 2;
 const LOOKS_MAX: usize = 100;
 
 /// The name of a thread that does not prevent a fork, because it works only while it holds [`AWAKE`].
-#[doc(hidden)]
 pub const BYSTANDER: &str = "bystander";
 /// See [`BYSTANDER`].
-#[doc(hidden)]
 pub static AWAKE: Lock<()> = Lock::new(());
 static IS_COPY: AtomicBool = AtomicBool::new(false);
 
@@ -78,7 +74,6 @@ pub fn fork() -> io::Result<Fork> {
 }
 
 /// A copy of this process that answers over a connection. It is killed when this is dropped.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Server {
     process: libc::pid_t,
@@ -111,7 +106,6 @@ impl Drop for Server {
 }
 
 /// Returns whether this process is a copy. What it learns is then lost at its end.
-#[doc(hidden)]
 pub fn is_copy() -> bool {
     IS_COPY.load(Ordering::Relaxed)
 }
@@ -120,7 +114,6 @@ pub fn is_copy() -> bool {
 /// the name of each process, and must accept only those that own nothing but memory.
 ///
 /// A copy exits after its run anyway, and freeing an object makes the kernel copy the page that holds it.
-#[doc(hidden)]
 pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
     task::leak(with_run(|state| {
         state
@@ -132,7 +125,6 @@ pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
 }
 
 /// Returns whether at most `limit` threads can hold a lock, after giving joined ones time to disappear.
-#[doc(hidden)]
 #[expect(clippy::disallowed_methods, reason = "no run is under way")]
 pub fn has_at_most_threads(limit: usize) -> bool {
     // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.

@@ -68,7 +68,7 @@ impl State {
         }
         active.report.until = Some(now);
         active.report.wall.1 = Some(wall);
-        let fault = std::mem::replace(&mut active.fault, Fault::Point(String::new()));
+        let fault = active.fault.clone();
         self.apply(id, &fault, false);
         self.scopes.faults.remove(&id);
         match fault {
@@ -85,7 +85,9 @@ impl State {
             | Fault::FullDisk { .. }
             | Fault::FailingDisk { .. } => {
                 let is_alike = |other: &&ActiveFault| {
-                    other.fault.kind() == fault.kind() && other.fault.targets() == fault.targets()
+                    other.report.until.is_none()
+                        && other.fault.kind() == fault.kind()
+                        && other.fault.targets() == fault.targets()
                 };
                 if let Some(other) = self.faults.values().rfind(is_alike) {
                     self.apply(other.report.id, &other.fault.clone(), true);

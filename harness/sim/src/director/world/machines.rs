@@ -11,7 +11,7 @@ use super::World;
 use crate::fabric::kernels::wake_driver;
 use crate::io::tcp::probe::purge_connections;
 use crate::model::exit::Exit;
-use crate::model::fault::Fault;
+use crate::model::fault::{Fault, PointFault};
 use crate::model::ids::ProcessId;
 use crate::model::machine::{disk_key, empty_disk};
 use crate::model::record::ComponentState;
@@ -48,7 +48,6 @@ impl World {
     ///
     /// # Panics
     /// If there is no such machine.
-    #[doc(hidden)]
     pub fn cpu_wait(&self, machine: &str) -> Duration {
         let free =
             with_run(|state| state.machines[state.machine(machine)].cores.iter().min().copied());
@@ -64,7 +63,6 @@ impl World {
     }
 
     /// Returns the address of a machine, if this thread runs a simulation that has one of this name.
-    #[doc(hidden)]
     pub fn lookup(name: &str) -> Option<IpAddr> {
         with_state(|state| state.by_name.get(name).map(|index| state.machines[*index].ip))?
     }
@@ -74,7 +72,6 @@ impl World {
     ///
     /// # Panics
     /// If `spare` does not exist, or `name` does.
-    #[doc(hidden)]
     pub fn claim_machine(&self, spare: &str, name: &str, zone: &str) {
         with_run(|state| {
             let index = state.machine(spare);
@@ -109,7 +106,7 @@ impl World {
             let ips: Vec<IpAddr> =
                 state.by_ip.iter().filter(|(_, m)| **m == index).map(|(ip, _)| *ip).collect();
             state.fabric.forget_senders(|ip| ips.contains(&ip));
-            state.record_fault(Fault::Point("power off".into()), ids.len() as u64);
+            state.record_fault(Fault::Point(PointFault::PowerOff), ids.len() as u64);
             (ids, ips)
         });
         // Remove the connections first, so that closing the sockets sends no packets.
@@ -126,7 +123,6 @@ impl World {
     }
 
     /// Like [`power_off`](Self::power_off), but no part of an unsynced write survives.
-    #[doc(hidden)]
     pub fn power_off_without_tearing(&self, machine: &str) {
         let disk = with_run(|state| state.machines[state.machine(machine)].fs.clone());
         let swap = |rng| {
@@ -146,7 +142,7 @@ impl World {
     pub fn replace_disk(&self, machine: &str) {
         with_run(|state| {
             let (index, seed) = (state.machine(machine), state.seed);
-            state.record_fault(Fault::Point("replaced disk".into()), 1);
+            state.record_fault(Fault::Point(PointFault::ReplacedDisk), 1);
             let machine = &mut state.machines[index];
             assert!(!machine.powered, "{} has power", machine.name);
             let key = rng::derive_n(disk_key(seed, &machine.name), machine.boot);
@@ -184,7 +180,7 @@ impl World {
     pub fn corrupt(&self, machine: &str, path: &str, offset: u64) -> bool {
         use std::os::unix::fs::FileExt;
         let disk = with_run(|state| {
-            state.record_fault(Fault::Point("corrupt".into()), 1);
+            state.record_fault(Fault::Point(PointFault::Corruption), 1);
             state.machines[state.machine(machine)].fs.clone()
         });
         let _entered = disk.enter();
@@ -199,16 +195,14 @@ impl World {
     }
 
     /// Returns the time of the last call on a machine's simulated disk.
-    #[doc(hidden)]
     pub fn last_disk_use(&self, machine: &str) -> Option<Duration> {
         with_run(|state| state.machines[state.machine(machine)].last_disk_use)
     }
 
     /// Returns the processes whose changes to real files a power loss of a machine could undo, and forgets those.
-    #[doc(hidden)]
-    pub fn take_unsynced_writers(&self, machine: &str) -> Vec<usize> {
+    pub fn take_unsynced_writers(&self, machine: &str) -> Vec<ProcessId> {
         let machine = with_run(|state| state.machine(machine));
-        files::take_unsynced_writers(machine, self.now()).iter().map(|id| id.0).collect()
+        files::take_unsynced_writers(machine, self.now())
     }
 }
 

@@ -104,7 +104,6 @@ impl World {
     }
 
     /// Completes [`Config::simulate_libc`](crate::Config::simulate_libc).
-    #[doc(hidden)]
     pub fn set_system(&self, system: impl System + 'static) {
         posix::set_system(Rc::new(system));
     }

@@ -13,7 +13,8 @@ use crate::io::tcp::leftover::{self, LeftoverSocket};
 use crate::io::tcp::removal::{Cause, remove};
 use crate::io::udp;
 use crate::io::udp::faults::Fate;
-use crate::model::fault::Fault;
+use crate::model::fault::{Fault, PointFault};
+use crate::model::ids::ProcessId;
 use crate::model::link::Link;
 use crate::process::handle::Process;
 use crate::state::scopes::Scope;
@@ -78,14 +79,13 @@ impl World {
     pub fn drop_connections_within(&self, a: &str, b: &str, scope: &Scope) {
         let ends = self.connections_within(a, b, scope);
         with_run(|state| {
-            let kind = Fault::Point("dropped connections".into());
+            let kind = Fault::Point(PointFault::DroppedConnections);
             let fault = state.record_fault(kind, ends.len() as u64);
             state.fabric.drop_connections(&ends, fault);
         });
     }
 
     /// Resets both ends of the established connections between two machines, and returns their number.
-    #[doc(hidden)]
     pub fn reset_connections_within(&self, a: &str, b: &str, scope: &Scope) -> usize {
         let is_handshake = |ends: Ends| matches!(ends.state(), Some(SynSent | SynReceived));
         let mut all = self.connections_within(a, b, scope);
@@ -98,17 +98,13 @@ impl World {
     }
 
     /// Returns the connections that a process has open, with the peer's process if it is known.
-    #[doc(hidden)]
-    pub fn peers(&self, process: &Process) -> Vec<(SocketAddr, Option<usize>)> {
+    pub fn peers(&self, process: &Process) -> Vec<(SocketAddr, Option<ProcessId>)> {
         with_run(|state| {
-            let slots = state.processes[process.key()].sockets.values();
+            let slots = state.processes[process.id].sockets.values();
             let peers = slots.filter_map(|slot| slot.upgrade()?.with_connection(|it| it.ends.peer));
             peers
                 .map(|peer| {
-                    (
-                        hairpin::resolve_socket(peer),
-                        state.scopes.owner(peer, &state.holders).map(|id| id.0),
-                    )
+                    (hairpin::resolve_socket(peer), state.scopes.owner(peer, &state.holders))
                 })
                 .collect()
         })
@@ -132,13 +128,11 @@ impl World {
     }
 
     /// Calls `listener` with the sender and the receiver of each datagram.
-    #[doc(hidden)]
     pub fn on_datagram(&self, listener: impl Fn(SocketAddr, SocketAddr) -> Fate + 'static) {
         udp::faults::set_listener(Some(Rc::new(listener)));
     }
 
     /// Sends the reordered datagrams that still wait for a successor.
-    #[doc(hidden)]
     pub fn release_reordered(&self) {
         with_run(|state| {
             for datagram in std::mem::take(&mut state.datagrams.reordered).into_values() {

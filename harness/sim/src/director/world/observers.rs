@@ -12,59 +12,41 @@ use crate::state::with_state;
 
 impl World {
     /// Calls `listener` after each transfer between two processes, and after each sync.
-    #[doc(hidden)]
     pub fn on_io(&self, listener: impl Fn(IoEvent) + 'static) {
         io_events::set_listener(Some(Rc::new(listener)));
     }
 
-    /// Calls `listener` for each panic in a process, including its `tokio::spawn` tasks.
-    #[doc(hidden)]
+    /// Calls `listener` for each panic, even a caught one. That of the director has no `process_id`.
     pub fn on_panic(&self, listener: impl Fn(&Event) + 'static) {
-        self.on_any_panic(move |panic| {
-            if panic.process_id.is_some() {
-                listener(panic);
-            }
-        });
-    }
-
-    /// Like [`World::on_panic`], but also reports caught panics of the director and its tasks.
-    #[doc(hidden)]
-    pub fn on_any_panic(&self, listener: impl Fn(&Event) + 'static) {
         panics::add_listener(Rc::new(listener));
     }
 
     /// Calls `listener` when a million polls have passed at one instant.
-    #[doc(hidden)]
     pub fn on_busy_loop(&self, listener: fn()) {
         busy_loop::set_listener(listener);
     }
 
     /// Calls `listener` for each event that the user's code logs at INFO or above.
-    #[doc(hidden)]
     pub fn on_log(&self, listener: impl Fn(&Event) + 'static) {
         logs::add_listener(Rc::new(listener));
     }
 
     /// Returns the user's last few events, for a failure report.
-    #[doc(hidden)]
     pub fn recent_logs(&self) -> Vec<Event> {
         logs::last(logs::RECENT_EVENTS)
     }
 
     /// Sets how many of the user's events are kept. The default is 1,000.
-    #[doc(hidden)]
     pub fn keep_logs(&self, capacity: usize) {
         logs::set_capacity(capacity);
     }
 
     /// Returns whether the user's code has logged more events than are kept.
-    #[doc(hidden)]
     pub fn has_dropped_logs(&self) -> bool {
         logs::has_dropped()
     }
 
     /// Returns the simulated servers' events and the user's kept events, ordered by time.
-    #[doc(hidden)]
     pub fn events(&self) -> Vec<Event> {
         let mut events = logs::last(usize::MAX);
         with_state(|state| events.extend_from_slice(&state.record.events));
@@ -74,19 +56,16 @@ impl World {
     }
 
     /// Installs the process's global logger. Returns false if it already has another one.
-    #[doc(hidden)]
     pub fn capture_log_records() -> bool {
         log_records::install()
     }
 
     /// Starts to record TCP and UDP packets between machines, including those that get lost.
-    #[doc(hidden)]
     pub fn capture_packets(&self) {
         capture::start();
     }
 
     /// Ends the capture, and returns its packets.
-    #[doc(hidden)]
     pub fn take_packets(&self) -> Vec<Captured> {
         capture::take()
     }

@@ -7,7 +7,7 @@ use harness_env::Env;
 
 use super::World;
 use crate::model::exit::Exit;
-use crate::model::fault::Fault;
+use crate::model::fault::{Fault, PointFault};
 use crate::model::ids::ProcessId;
 use crate::model::record::ComponentState;
 use crate::posix::{environment, jobs};
@@ -71,7 +71,6 @@ impl World {
     }
 
     /// Starts a container at the address that another process holds for its pod.
-    #[doc(hidden)]
     pub fn start_in_pod(&self, machine: &str, name: &str, ip: IpAddr, program: Program) -> Process {
         start_process(machine, name, ip, Series::InPod, program)
     }
@@ -79,15 +78,14 @@ impl World {
     /// Kills a process (`SIGKILL`). The kernel closes its sockets.
     pub fn kill(&self, process: &Process) {
         if process.is_alive() {
-            with_run(|state| state.record_fault(Fault::Point("kill".into()), 1));
-            end_process(process.key(), Exit::Killed);
+            with_run(|state| state.record_fault(Fault::Point(PointFault::Kill), 1));
+            end_process(process.id, Exit::Killed);
         }
     }
 
     /// Completes the process's [`Env::terminated`](harness_env::Env::terminated), or kills it if it has never called that.
-    #[doc(hidden)]
     pub fn terminate(&self, process: &Process) {
-        match with_run(|state| state.processes[process.key()].termination.clone()) {
+        match with_run(|state| state.processes[process.id].termination.clone()) {
             Some(handler) => _ = handler.send_replace(true),
             None => self.kill(process),
         }
@@ -95,9 +93,9 @@ impl World {
 
     /// Pauses a process (`SIGSTOP`). Its kernel still acknowledges packets.
     pub fn pause(&self, process: &Process) {
-        jobs::note_stop(process.key());
+        jobs::note_stop(process.id);
         with_run(|state| {
-            if let Some(process) = state.process_mut(process.key())
+            if let Some(process) = state.process_mut(process.id)
                 && process.run_state == RunState::Running
             {
                 process.run_state = RunState::Paused;
@@ -110,13 +108,13 @@ impl World {
     /// Returns whether a process is paused.
     pub fn is_paused(&self, process: &Process) -> bool {
         with_run(|state| {
-            state.process(process.key()).is_some_and(|it| it.run_state == RunState::Paused)
+            state.process(process.id).is_some_and(|it| it.run_state == RunState::Paused)
         })
     }
 
     /// Resumes a paused process (`SIGCONT`).
     pub fn resume(&self, process: &Process) {
-        let parked = with_run(|state| match state.process_mut(process.key()) {
+        let parked = with_run(|state| match state.process_mut(process.id) {
             Some(process) if process.run_state == RunState::Paused => {
                 process.run_state = RunState::Running;
                 let parked = std::mem::take(&mut process.parked);
@@ -132,53 +130,45 @@ impl World {
     }
 
     /// Lets the TCP reads of `process` return only a part of what has arrived.
-    #[doc(hidden)]
     pub fn split_reads(&self, process: &Process) {
-        with_run(|state| state.processes[process.key()].split_reads());
+        with_run(|state| state.processes[process.id].split_reads());
     }
 
     /// Lets the tasks of `process` yield at tokio's locks and channels even if these are ready.
-    #[doc(hidden)]
     pub fn yield_at_locks(&self, process: &Process) {
-        with_run(|state| state.processes[process.key()].yield_at_locks());
+        with_run(|state| state.processes[process.id].yield_at_locks());
     }
 
     /// Lets the seed decide the order of the ready tasks of `process`.
-    #[doc(hidden)]
     pub fn shuffle_tasks(&self, process: &Process) {
-        with_run(|state| state.processes[process.key()].shuffle_tasks());
+        with_run(|state| state.processes[process.id].shuffle_tasks());
     }
 
     /// Makes `std::env::vars` include these variables while a process runs.
     ///
     /// # Panics
     /// If the run shares its process with other tests.
-    #[doc(hidden)]
-    pub fn list_variables(&self, process: usize, variables: &[(String, String)]) {
-        environment::list(ProcessId(process), variables);
+    pub fn list_variables(&self, process: ProcessId, variables: &[(String, String)]) {
+        environment::list(process, variables);
     }
 
     /// Returns whether the running process was killed in the middle of this poll.
-    #[doc(hidden)]
     pub fn is_caller_dead(&self) -> bool {
         current::is_dead()
     }
 
     /// Returns the [id](crate::Process::id) of the running process, or `None` in the director.
-    #[doc(hidden)]
-    pub fn current_process(&self) -> Option<usize> {
-        current::process().map(|id| id.0)
+    pub fn current_process(&self) -> Option<ProcessId> {
+        current::process()
     }
 
     /// Returns whether a process has ever had a TCP socket.
-    #[doc(hidden)]
-    pub fn has_used_tcp(&self, process: usize) -> bool {
-        with_run(|state| state.processes[ProcessId(process)].next_socket > 0)
+    pub fn has_used_tcp(&self, process: ProcessId) -> bool {
+        with_run(|state| state.processes[process].next_socket > 0)
     }
 
     /// Returns whether a process survives [`World::terminate`] for a while.
-    #[doc(hidden)]
-    pub fn handles_termination(&self, process: usize) -> bool {
-        with_run(|state| state.processes[ProcessId(process)].termination.is_some())
+    pub fn handles_termination(&self, process: ProcessId) -> bool {
+        with_run(|state| state.processes[process].termination.is_some())
     }
 }

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TRUNC};
 
-use super::{count, fail, status};
+use super::{count, status};
 use crate::posix::files::{
-    announce_change, discard_change, discard_removal, is_late_flush, sync, track,
+    announce_change, discards_change, discards_removal, is_late_flush, sync, track,
 };
 use crate::posix::with_system;
 use crate::thread::chance;
@@ -38,7 +38,7 @@ overrides! {
     fn flock(fd: c_int, operation: c_int) -> c_int {
         // The descriptor can be a duplicate, or come from the test.
         (is_inside() && operation != libc::LOCK_UN).then(|| track(fd))?;
-        discard_change().map(status)
+        discards_change().then_some(0)
     }
 
     fn pwrite64(fd: c_int, data: *const u8, size: usize, offset: i64) -> isize {
@@ -50,7 +50,7 @@ overrides! {
     }
 
     fn ftruncate64(fd: c_int, size: i64) -> c_int {
-        discard_change().map(status)
+        discards_change().then_some(0)
     }
 
     fn fsync(fd: c_int) -> c_int {
@@ -142,11 +142,9 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
     if flags & (O_CREAT | O_TRUNC) != 0 {
         announce_change(None);
     }
-    if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0
-        && let Some(result) = discard_change()
-    {
+    if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0 && discards_change() {
         let flags = flags & (O_ACCMODE | O_CLOEXEC);
-        return Some(result.map_or_else(fail, |()| open::real(c"/dev/null".as_ptr(), flags, 0)));
+        return Some(open::real(c"/dev/null".as_ptr(), flags, 0));
     }
     let fd = openat::real(directory, path.as_ptr(), flags, mode);
     if fd >= 0 {
@@ -157,14 +155,14 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
 
 pub(super) unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
     let path = locate(path)?;
-    Some(discard_change().map_or_else(|| real(path.as_ptr()), status))
+    Some(if discards_change() { 0 } else { real(path.as_ptr()) })
 }
 
 unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {
     let path = locate(path)?;
     announce_change(None);
-    let discarded = discard_removal(as_path(&path));
-    Some(discarded.map_or_else(|| unlinkat::real(directory, path.as_ptr(), flags), status))
+    let is_discarded = discards_removal(as_path(&path));
+    Some(if is_discarded { 0 } else { unlinkat::real(directory, path.as_ptr(), flags) })
 }
 
 #[inline(always)]
@@ -173,8 +171,7 @@ pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<i
         return None;
     }
     announce_change(Some(fd));
-    let discarded = if is_late_flush(fd) { Some(Ok(())) } else { discard_change() };
-    discarded.map(|result| count(result.map(|()| size())))
+    (is_late_flush(fd) || discards_change()).then(|| count(Ok(size())))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, O_CREAT, O_TRUNC, O_WRONLY};
 
 use super::files::{Name, change, locate};
 use super::last_error;
-use crate::posix::files::discard_change;
+use crate::posix::files::discards_change;
 
 overrides! {
     fn access(path: Name, mode: c_int) -> c_int {
@@ -172,7 +172,7 @@ unsafe fn fill_template<T>(
 unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
     let path = locate(path)?;
     let is_write = CStr::from_ptr(mode).to_bytes().iter().any(|letter| b"wa+".contains(letter));
-    let is_discarded = is_write && discard_change().is_some();
+    let is_discarded = is_write && discards_change();
     Some(fopen::real(if is_discarded { c"/dev/null" } else { &path }.as_ptr(), mode))
 }
 

@@ -64,7 +64,6 @@ pub(crate) fn test(case: Operator, faults: Vec<Fault>) -> OperatorTest {
         seed: 1,
         faults,
         has_chosen_faults: false,
-        replay_needs_fault: false,
         timeout: Duration::from_secs(900),
         cluster: ClusterConfig::default(),
         name: std::thread::current().name().unwrap_or_default().to_owned(),

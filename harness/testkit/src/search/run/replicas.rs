@@ -127,7 +127,7 @@ impl Replicas {
         let (container, mut replicas) = (runtime.container_at(peer)?, self.replicas.lock());
         let is_same =
             |it: &Replica| it.container.as_ref().is_some_and(|it| it.name == container.name);
-        let incarnation = container.process().id as u64;
+        let incarnation = container.process().id.0 as u64;
         let replica = replicas.iter().position(is_same).unwrap_or_else(|| {
             replicas.push(Replica { container: Some(container.clone()), ..Replica::default() });
             replicas.len() - 1

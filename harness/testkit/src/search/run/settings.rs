@@ -21,8 +21,6 @@ pub(crate) struct Settings {
     pub faults: Vec<Fault>,
     /// Whether the user has named the faults. They are then injected also where a correct program may not cope.
     pub has_chosen_faults: bool,
-    /// Unused.
-    pub replay_needs_fault: bool,
     /// The time that the program has to reach the end state.
     pub timeout: Duration,
     /// The cluster, without the machines of the test.

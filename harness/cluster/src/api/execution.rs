@@ -1,0 +1,235 @@
+//! Executes one run.
+
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use harness_sim::{Digest, MachineSpec, World, chance};
+use tokio::task::LocalSet;
+use tokio::time::{sleep, timeout};
+
+use super::builder::Builder;
+use super::sim::{KEPT_EVENTS, Sim};
+use super::{artifacts, wiring};
+use crate::hosts::clients;
+use crate::hosts::launch::{check_settings, start_test_process};
+use crate::hosts::units::units;
+use crate::hosts::variables::variables;
+use crate::hosts::waits::describe_waits;
+use crate::model::error::Result;
+use crate::model::naming::{TEST_HOST, process_label, spare_host};
+use crate::model::outcome::{Failure, Run, Transcript};
+use crate::runner::settings::number_from_env;
+use crate::runner::stall::stall_handler;
+use crate::runner::terminal::{print_uncaptured, print_warnings};
+use crate::search::injector::injector;
+use crate::search::shared::trace::Execution;
+#[cfg(feature = "kubernetes")]
+use crate::servers::kubernetes::diagnosis;
+use crate::state::directory::Directory;
+use crate::state::report::{Shown, fail, report};
+use crate::state::timeline::{Length, timeline};
+use crate::state::{self, config, world};
+
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const LOGS_BEFORE_A_FAULT: usize = 3;
+
+impl Builder {
+    /// Runs the test once. `replay` is the command that repeats this seed.
+    pub(super) fn execute<T: Send>(
+        &self,
+        seed: u64,
+        replay: String,
+        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
+    ) -> Result<Run<T>, Failure> {
+        let pinned = self.config.schedule.as_ref();
+        let mut builder = self.clone();
+        builder.config.detail.is_replay =
+            pinned.is_some() || number_from_env::<u64>("ANATOMY_SEED").is_some();
+        let Execution { result, digest, transcript, trace } =
+            chance::ignore(|| builder.execute_traced(seed, replay, test));
+        if result.is_ok()
+            && let Some(line) = &transcript.artifacts
+        {
+            print_uncaptured(line);
+        }
+        print_warnings(&transcript.warnings);
+        match (result, pinned.and_then(|schedule| trace.missing_fault(schedule))) {
+            (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
+            (Err(message), _) | (_, Some(message)) => Err(Failure::new(seed, message, &transcript)),
+        }
+    }
+
+    pub(super) fn execute_traced<T: Send>(
+        &self,
+        seed: u64,
+        replay: String,
+        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
+    ) -> Execution<T> {
+        // Destructors can use the files until the simulator has dropped all tasks.
+        let directory = Arc::<Directory>::default();
+        let artifacts = artifacts::requested_directory().filter(|_| self.config.detail.has_report);
+        let director = async |world: World| {
+            let mut value = None;
+            world.keep_logs(KEPT_EVENTS);
+            let hosts = self.machines().iter().map(|machine| machine.name().to_owned()).collect();
+            wiring::enter(world, &self.config, hosts, directory.clone());
+            if artifacts.is_some() {
+                world.capture_packets();
+            }
+            let test = async {
+                value = Some(test(Sim).await?);
+                finish_test().await;
+                Ok(())
+            };
+            LocalSet::new().run_until(self.supervise(test.boxed_local())).await;
+            let mut transcript = transcribe(replay.clone());
+            let failure = units().refused_call().or(report().failure());
+            if let Some(directory) =
+                artifacts.filter(|_| failure.is_some() || self.config.detail.is_replay)
+            {
+                let line = artifacts::write(&directory, &replay);
+                transcript.timeline += &format!("\n{line}\n");
+                transcript.artifacts = Some(line);
+            }
+            let trace = injector().map(|injector| injector.take_trace()).unwrap_or_default();
+            // The simulator has to outlive the state.
+            state::leave();
+            let result = match failure {
+                Some(failure) => Err(failure),
+                None => Ok(value.expect("a run without a failure has finished its test")),
+            };
+            Execution { result, digest: Digest::default(), transcript, trace }
+        };
+        harness_sim::run_then(self.simulator_config(seed, &replay), director, |report| Execution {
+            digest: report.digest,
+            ..report.result
+        })
+    }
+
+    /// Returns the machines that exist before the test adds any.
+    fn machines(&self) -> Vec<MachineSpec> {
+        let mut machines = vec![MachineSpec::new(TEST_HOST)];
+        machines.extend(self.server_machines());
+        machines
+    }
+
+    fn simulator_config(&self, seed: u64, replay: &str) -> harness_sim::Config {
+        let own = &self.config;
+        let config = harness_sim::Config::new(seed)
+            .preemption(own.preemption)
+            .simulate_libc(own.simulates_os)
+            .separate_pods()
+            .on_stall(stall_handler(seed, own.cpu_limit, replay.to_owned()));
+        let config = own.start.into_iter().fold(config, harness_sim::Config::epoch);
+        let spares = (0..own.max_hosts).map(|index| MachineSpec::new(spare_host(index)));
+        self.machines().into_iter().chain(spares).fold(config, harness_sim::Config::machine)
+    }
+
+    /// Starts the cluster and runs the test until it returns or something fails.
+    async fn supervise(&self, test: impl Future<Output = Result>) {
+        world().on_panic(|panic| {
+            let name = process_label(&panic.machine, &panic.process);
+            fail(format!("{name} panicked: {}", panic.message));
+        });
+        world().on_busy_loop(|| {
+            let message = "tasks ran a million times without virtual time passing; a loop probably retries or yields without sleeping";
+            fail(message.to_owned());
+        });
+        let start = async {
+            start_test_process().await?;
+            self.start_servers().await
+        };
+        let main = async {
+            timeout(START_TIMEOUT, start).await.map_err(|_| "the cluster did not start")??;
+            tokio::select! {
+                biased;
+                result = refuse_blocking(test) => result,
+                () = sleep(self.config.time_limit) => {
+                    fail_for_lack_of_time(self.config.time_limit);
+                    Ok(())
+                }
+            }
+        };
+        let report = report();
+        let result = tokio::select! {
+            biased;
+            () = report.failed() => return,
+            result = AssertUnwindSafe(main).catch_unwind() => result,
+        };
+        if let Ok(Err(error)) = &result {
+            fail(format!("the test returned an error: {}", error.report()));
+        }
+        // Panics are reported between polls.
+        tokio::task::yield_now().await;
+        if result.is_err() {
+            fail("the test panicked".to_owned());
+        }
+    }
+}
+
+async fn finish_test() {
+    clients::finish().await;
+    // Lets a host run that was added at the last moment.
+    sleep(Duration::from_millis(1)).await;
+    check_settings();
+    #[cfg(feature = "kubernetes")]
+    diagnosis::check_images();
+}
+
+fn fail_for_lack_of_time(limit: Duration) {
+    let mut message = format!(
+        "the test did not finish within {limit:?} of virtual time; if it needs longer, set `time_limit`"
+    );
+    #[cfg(feature = "programs")]
+    message.push_str(&crate::servers::programs::host::describe_starts());
+    message += &describe_waits();
+    report().on_timeout();
+    fail(message);
+}
+
+fn transcribe(replay: String) -> Transcript {
+    #[cfg(feature = "kubernetes")]
+    diagnosis::log_pod_problems();
+    variables().warn_of_unread();
+    let lines = report().lines().into_iter().filter(|line| line.shown == Shown::Always);
+    let snapshot = lines.map(|line| line.text + "\n").collect();
+
+    let mut details = timeline().render(Length::OneScreen);
+    let mut logs = world().recent_logs();
+    // Servers print banners as they start, which would fill the report.
+    let first_fault = timeline().first_fault().unwrap_or_default();
+    let routine = logs.iter().take_while(|event| event.at < first_fault && event.level == "INFO");
+    logs.drain(..routine.count().saturating_sub(LOGS_BEFORE_A_FAULT));
+    if !logs.is_empty() {
+        details += "\nlast log lines (set RUST_LOG for more):\n";
+        details.extend(logs.iter().map(|event| format!("{event}\n")));
+    }
+    Transcript {
+        snapshot,
+        timeline: details,
+        warnings: report().warnings(),
+        artifacts: None,
+        replay,
+        prints_on_panic: false,
+    }
+}
+
+/// Fails the run if the test starts a blocking thread that is not simulated. The simulator only guards
+/// hosts, because the test has to be able to run programs: insta calls cargo, for example.
+async fn refuse_blocking(test: impl Future<Output = Result>) -> Result {
+    let (mut test, runtime) = (pin!(test), tokio::runtime::Handle::current().metrics());
+    poll_fn(|context| {
+        let polled = test.as_mut().poll(context);
+        if runtime.num_blocking_threads() > 0 && !config().simulates_os {
+            let message = "the test used `spawn_blocking` or `tokio::fs`, but the seed cannot control threads; \
+                           call the blocking function directly";
+            fail(message.to_owned());
+        }
+        polled
+    })
+    .await
+}

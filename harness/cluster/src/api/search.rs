@@ -1,0 +1,130 @@
+//! Starts a search, and sets its limits.
+
+use std::num::NonZero;
+use std::panic::Location;
+use std::time::Duration;
+
+use harness_sim::chance;
+
+use super::builder::Builder;
+use super::seeds::or_panic;
+use super::sim::Sim;
+use crate::model::config::Detail;
+use crate::model::error::Result;
+use crate::model::outcome::Failure;
+use crate::model::schedule::Schedule;
+use crate::runner::settings::number_from_env;
+use crate::search::driver;
+use crate::search::driver::isolation::Subject;
+use crate::search::driver::replay::{Replay, parse};
+use crate::search::driver::summary::Search;
+use crate::search::driver::trial::Trial;
+
+/// # Fault search
+impl Builder {
+    /// Searches for the faults that make `test` fail. Its [`Sim::chaos`] calls say what may fail and
+    /// when, and the search decides where.
+    ///
+    /// After a baseline without those faults, it tries one fault at each distinct point where a target
+    /// sends, receives, changes a file or syncs, then two and three faults, the repeated points, and
+    /// random schedules with other seeds.
+    /// Some runs also split socket reads, and make tasks yield at tokio's locks.
+    ///
+    /// Each run gets its own process, so statics do not leak between runs. For that, the test binary is
+    /// started again for this test: **the code before `search` runs twice**, and changes to captured
+    /// state are discarded, as are return values. If that code may be random, the baseline also runs
+    /// once in the test's own process, for comparison. Where a second process is impossible or
+    /// differs, the search says so and uses threads.
+    ///
+    /// # Panics
+    /// If a run [fails](Failure), or no fault could be injected. The message has the minimal schedule,
+    /// and ends with the command that replays it.
+    #[track_caller]
+    pub fn search<T: Send>(&self, test: impl AsyncFn(Sim) -> Result<T> + Sync) -> Search {
+        or_panic(self.try_search(test))
+    }
+
+    /// Like [`search`](Self::search), for a test that expects a failure.
+    ///
+    /// # Errors
+    /// The first failure, with its minimal [schedule](Failure::schedule). It does not depend on the
+    /// number of cores.
+    #[track_caller]
+    pub fn try_search<T: Send>(
+        &self,
+        test: impl AsyncFn(Sim) -> Result<T> + Sync,
+    ) -> Result<Search, Failure> {
+        let replay = Replay::new();
+        let mut search = self.clone();
+        if let Some(budget) = number_from_env("ANATOMY_SCHEDULES") {
+            search.config.budget = NonZero::get(budget);
+        }
+        let run = |schedule: &Schedule, detail| {
+            let mut builder = search.clone();
+            builder.config.schedule = Some(schedule.clone());
+            builder.config.detail = detail;
+            let seed = schedule.seed.unwrap_or(self.config.seed);
+            Trial::new(builder.execute_traced(seed, replay.command(schedule), &test))
+        };
+        // The driver is not generic, so that each test does not compile it again.
+        let subject = Subject {
+            run: &run,
+            warm_up: &|| self.warm_up(),
+            identity: format!("{} {self:?}", Location::caller()),
+            depends_on_chance: chance::has_read(),
+        };
+        driver::search(&search.config, &subject, &replay)
+    }
+
+    /// Sets the number of runs in a [search](Self::search), not counting those that shrink a failure.
+    /// The default is 500, and `ANATOMY_SCHEDULES` overrides it.
+    ///
+    /// # Panics
+    /// If the number is 0.
+    #[track_caller]
+    pub fn budget(mut self, runs: usize) -> Self {
+        assert!(runs > 0, "a search needs at least one run");
+        self.config.budget = runs;
+        self
+    }
+
+    /// Makes a [search](Self::search) continue after a failure. It then reports each distinct failure
+    /// once, with its own minimal schedule; see [`Failure::others`].
+    ///
+    /// Failures are the same if their messages differ only in values, such as numbers, IDs and lists.
+    pub fn keep_going(mut self) -> Self {
+        self.config.keeps_going = true;
+        self
+    }
+
+    /// Makes a [search](Self::search) start no further run after this much real time, except for
+    /// three that confirm a failure. Its summary or report then says so. By default, there is no limit.
+    ///
+    /// With a limit, the machine's speed decides which runs are tried.
+    pub fn real_time_limit(mut self, limit: Duration) -> Self {
+        self.config.real_time_limit = Some(limit);
+        self
+    }
+
+    /// Pins a [`Schedule`] that a search has reported, as a regression test. [`Sim::chaos`] then
+    /// injects exactly these faults, and `search` executes only this one run.
+    ///
+    /// The test fails if one of the faults no longer occurs, or has no effect.
+    ///
+    /// # Panics
+    /// If the text is not a schedule.
+    #[track_caller]
+    pub fn schedule(mut self, schedule: &str) -> Self {
+        self.config.schedule = Some(parse(schedule));
+        self
+    }
+
+    /// Initialises the simulated servers' statics, so that each forked run need not.
+    fn warm_up(&self) {
+        #[cfg(feature = "programs")]
+        crate::servers::programs::warm_up();
+        let mut builder = self.clone();
+        builder.config.detail = Detail::RESULT;
+        builder.execute_traced(self.config.seed, String::new(), &async |_| Ok(()));
+    }
+}

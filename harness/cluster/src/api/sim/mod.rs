@@ -1,0 +1,88 @@
+//! [`Sim`], the test's handle. It has no state of its own.
+
+mod faults;
+mod hosts;
+#[cfg(feature = "etcd")]
+mod servers;
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use harness_env::Env;
+use harness_sim::Event;
+
+use crate::hosts::net;
+use crate::hosts::user_code::user_code;
+use crate::model::error::Result;
+use crate::state::report::report;
+use crate::state::{retry, world};
+
+/// The number of the user's log events that a run keeps.
+pub(super) const KEPT_EVENTS: usize = 200_000;
+
+/// A running simulation. It starts hosts, injects faults and takes notes.
+///
+/// The handle is `Copy`, and hosts can use it too. Its methods panic outside the run, and those
+/// that take a [`Target`](crate::Target) panic on an unknown name.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Sim;
+
+impl Sim {
+    /// Returns the run's seed.
+    pub fn seed(self) -> u64 {
+        world().seed()
+    }
+
+    /// Returns the virtual time since the cluster began to start, as shown in log lines.
+    pub fn elapsed(self) -> Duration {
+        world().now()
+    }
+
+    /// Returns the caller's environment: the host `test` in the test itself, and otherwise the calling
+    /// host or pod. [`get`](Self::get), `etcd` and the other built-in clients send from there.
+    pub fn env(self) -> Env {
+        user_code().env()
+    }
+
+    /// Adds the line `label: value` to the [run's log](crate::Run).
+    pub fn note(self, label: &str, value: impl Debug) {
+        report().note(format!("{label}: {value:?}"));
+    }
+
+    /// Returns the `tracing` events at INFO and above so far, from the simulated servers and your code.
+    ///
+    /// # Panics
+    /// If your code has logged more than 200,000 events, because the list would be incomplete.
+    #[track_caller]
+    pub fn events(self) -> Vec<Event> {
+        assert!(
+            !world().has_dropped_logs(),
+            "the run has logged more than {KEPT_EVENTS} events, and has not kept them all"
+        );
+        world().events()
+    }
+
+    /// Calls `check` every 250 ms until it succeeds, and returns its value.
+    ///
+    /// `check` has to return an error rather than assert, because any panic fails the test. Any `Ok` is
+    /// a success, even `Ok(false)`. An attempt can use up the whole limit, so give requests a timeout.
+    ///
+    /// # Errors
+    /// The last attempt's error, once `limit` has passed.
+    pub async fn eventually<T>(
+        self,
+        limit: Duration,
+        check: impl AsyncFnMut() -> Result<T>,
+    ) -> Result<T> {
+        retry::eventually(limit, check).await
+    }
+
+    /// Sends an HTTP GET request, such as `sim.get("http://web/health")`.
+    ///
+    /// # Errors
+    /// The URL is invalid, or the connection fails. An HTTP error status is not an error.
+    pub async fn get(self, url: &str) -> Result<http::Response<String>> {
+        net::get_url(&self.env(), url).await
+    }
+}

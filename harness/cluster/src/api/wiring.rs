@@ -1,0 +1,90 @@
+//! Creates the state of a run, and connects each layer to those above it.
+
+use std::sync::Arc;
+
+use harness_sim::{ProcessId, World};
+
+use crate::faults::active::{Faults, faults};
+use crate::faults::datagrams::{self, Datagrams};
+use crate::faults::network;
+use crate::faults::random::{RandomChaos, random_chaos};
+use crate::hosts::clients::Clients;
+use crate::hosts::machines::Machines;
+use crate::hosts::names::Names;
+use crate::hosts::unit::Unit;
+use crate::hosts::units::{Units, units};
+use crate::hosts::user_code::{UserCode, user_code};
+use crate::hosts::variables::Variables;
+use crate::model::config::Config;
+use crate::model::naming::TEST_HOST;
+use crate::search::injector::{Injector, injector};
+#[cfg(feature = "programs")]
+use crate::servers::programs::drives::{Programs, programs};
+use crate::state::directory::Directory;
+use crate::state::report::Report;
+use crate::state::timeline::{Timeline, timeline};
+use crate::state::{self, config, world};
+
+/// `hosts` are the machines that exist before the test adds any.
+pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory: Arc<Directory>) {
+    state::enter(world, config.clone());
+    // Parts are found by a linear search, so those that every call needs come first.
+    if let Some(schedule) = &config.schedule {
+        state::add(Injector::new(schedule, config.detail));
+    }
+    state::add(Units::default());
+    state::add(UserCode::default());
+    state::add(Report::default());
+    state::add(Timeline::new(name_in_timeline));
+    state::add(RandomChaos::default());
+    state::add(Machines::new(hosts, || faults().extend()));
+    state::add(Names::new(fails_lookup));
+    state::add(Variables::default());
+    state::add(Clients::default());
+    state::add(Faults::new(on_power_loss));
+    state::add(Datagrams::default());
+    state::add(directory);
+    #[cfg(feature = "programs")]
+    state::add(Programs::default());
+    if config.detail.has_report {
+        observe_io();
+    }
+}
+
+/// Starts to pass reads, writes, file changes and datagrams to the report, the search and chaos.
+pub(super) fn observe_io() {
+    let has_report = config().detail.has_report;
+    world().on_io(move |event| {
+        if !state::is_active() {
+            return;
+        }
+        if let Some(message) = event.message.as_ref().filter(|_| has_report)
+            && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
+        {
+            timeline().record(&event);
+        }
+        match injector() {
+            Some(injector) => injector.on_call(event.process, Some(&event)),
+            None => random_chaos().on_io(&event),
+        }
+    });
+    datagrams::observe();
+}
+
+fn name_in_timeline(process: ProcessId) -> String {
+    units().of(process).map_or(TEST_HOST.to_owned(), |unit| unit.label())
+}
+
+/// A scheduled fault can start right before a lookup.
+fn fails_lookup(caller: Option<&Unit>, host: &str) -> bool {
+    let process = world().current_process().or(user_code().test());
+    if let Some((injector, process)) = injector().zip(process) {
+        injector.on_call(process, None);
+    }
+    network::fails_lookup(caller, host)
+}
+
+fn on_power_loss(_hosts: &[String]) {
+    #[cfg(feature = "programs")]
+    programs().undo_unsynced_writes(_hosts);
+}

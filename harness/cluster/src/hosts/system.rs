@@ -1,0 +1,157 @@
+//! Answers what unchanged code asks of the operating system: names, routes, variables and mounts.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::ffi::{CStr, CString};
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use harness_sim::ProcessId;
+use harness_sim::posix::{Lookup, System, Variable};
+
+use super::names::names;
+use super::services::services;
+use super::units::units;
+use super::user_code::user_code;
+use super::variables::Variables;
+use crate::model::pod::Mount;
+use crate::state::directory::{Directory, directory};
+use crate::state::report::{fail, report};
+use crate::state::{self, world};
+
+/// These would point clients at the developer's real proxy or cluster. Case is ignored.
+const HIDDEN_VARIABLES: [&str; 7] = [
+    "ALL_PROXY",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+    "KUBECONFIG",
+    "KUBERNETES_SERVICE_HOST",
+    "KUBERNETES_SERVICE_PORT",
+];
+
+/// It outlives the run's state, because destructors still make calls.
+pub(super) struct SimSystem {
+    test_process: ProcessId,
+    directory: Arc<Directory>,
+    all_mounts: Rc<RefCell<Vec<Mount>>>,
+    /// Keeps the values that `getenv` has returned.
+    values: RefCell<BTreeSet<Rc<CStr>>>,
+    has_warned_of_sharing: Cell<bool>,
+}
+
+impl SimSystem {
+    pub fn new(test_process: ProcessId) -> Self {
+        SimSystem {
+            test_process,
+            directory: directory(),
+            all_mounts: units().mounts.clone(),
+            values: RefCell::default(),
+            has_warned_of_sharing: false.into(),
+        }
+    }
+
+    fn keep(&self, value: String) -> Rc<CStr> {
+        let value = Rc::<CStr>::from(CString::new(value).unwrap_or_default());
+        let mut values = self.values.borrow_mut();
+        values.insert(value.clone());
+        values.get(&value).expect("it was inserted").clone()
+    }
+}
+
+impl System for SimSystem {
+    fn director(&self) -> ProcessId {
+        self.test_process
+    }
+
+    fn resolve(&self, name: &str, may_be_real: bool) -> Lookup {
+        if !state::is_active() {
+            return Lookup::Unknown;
+        }
+        let env = user_code().env();
+        let lookup = names().look_up(&env, name);
+        if matches!(lookup, Lookup::Unknown) && !may_be_real {
+            names().report_unknown(&env, name);
+        }
+        lookup
+    }
+
+    fn route(
+        &self,
+        from: IpAddr,
+        to: SocketAddr,
+        is_udp: bool,
+        former: Option<SocketAddr>,
+    ) -> Option<SocketAddr> {
+        state::is_active().then(services)?.route(from, to, is_udp, former)
+    }
+
+    fn hostname(&self) -> Option<String> {
+        Some(state::is_active().then(units)?.caller()?.pod.as_ref()?.hostname.clone())
+    }
+
+    fn variable(&self, name: &str) -> Variable {
+        let variables = state::find::<Variables>();
+        match variables.and_then(|variables| variables.get(units().caller().as_deref(), name)) {
+            Some(value) => Variable::Set(self.keep(value)),
+            None if HIDDEN_VARIABLES.iter().any(|hidden| hidden.eq_ignore_ascii_case(name)) => {
+                Variable::Unset
+            }
+            None => Variable::Inherited,
+        }
+    }
+
+    fn mounted(&self, path: &Path) -> Option<PathBuf> {
+        if self.directory.contains(path) {
+            None
+        } else if state::is_active() {
+            Mount::translate(&units().caller()?.pod.as_ref()?.mounts, path)
+        } else {
+            // The caller is unknown after the run, and a pod's destructor must not touch the real path.
+            Mount::translate(&self.all_mounts.borrow(), path)
+        }
+    }
+
+    fn refuse(&self, message: String) {
+        fail(format!("the test: {message}"));
+    }
+
+    fn warn(&self, message: String) {
+        if state::is_active() {
+            report().warn(message);
+        }
+    }
+
+    fn hint(&self, message: String) {
+        if state::is_active() {
+            report().hint(message);
+        }
+    }
+
+    fn on_signal_handler(&self) {
+        if state::is_active() && world().current_process().is_some() {
+            user_code().has_signal_handler.set(true);
+        }
+    }
+
+    fn on_shared_socket(&self, user: ProcessId, owner: ProcessId) {
+        let Some(code) = state::is_active().then(user_code) else { return };
+        let Some(user_env) = code.env_of(user) else { return };
+        let owner_env = if owner == self.test_process {
+            code.test_env.get().cloned()
+        } else {
+            code.env_of(owner)
+        };
+        let is_foreign = owner_env.is_none_or(|env| env.ip() != user_env.ip());
+        // The response wakes the borrower in turn, so only the first report has the right direction.
+        if is_foreign && !self.has_warned_of_sharing.replace(true) {
+            let [user, owner] = [user, owner].map(|process| units().label(process));
+            report().warn(format!(
+                "{user} sends data through a socket of {owner}, so it bypasses {user}'s network faults; \
+                 look for a static or shared client"
+            ));
+        }
+    }
+}

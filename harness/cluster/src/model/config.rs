@@ -1,0 +1,67 @@
+//! The settings of a run, apart from its servers. [`Builder`](crate::Builder) documents them.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use harness_env::WallTime;
+
+use super::schedule::Schedule;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Config {
+    pub seed: u64,
+    pub time_limit: Duration,
+    pub max_hosts: usize,
+    pub preemption: f64,
+    pub shuffles_tasks: bool,
+    pub simulates_os: bool,
+    pub allows_unknown_names: bool,
+    pub start: Option<WallTime>,
+    pub budget: usize,
+    pub cpu_limit: Duration,
+    /// If set, it replaces random chaos.
+    pub schedule: Option<Schedule>,
+    pub fault_durations: Option<RangeInclusive<Duration>>,
+    pub keeps_going: bool,
+    pub real_time_limit: Option<Duration>,
+    pub detail: Detail,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Config {
+            seed: 0,
+            time_limit: Duration::from_secs(600),
+            max_hosts: 16,
+            preemption: 0.0,
+            shuffles_tasks: true,
+            simulates_os: true,
+            allows_unknown_names: false,
+            start: None,
+            budget: 500,
+            cpu_limit: Duration::from_secs(10),
+            schedule: None,
+            fault_durations: None,
+            keeps_going: false,
+            real_time_limit: None,
+            detail: Detail::REPORT,
+        }
+    }
+}
+
+/// What a run records besides its result. None of it changes the run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Detail {
+    /// The points for further faults.
+    pub has_points: bool,
+    /// The messages for a report, and the artifacts of a failure.
+    pub has_report: bool,
+    /// Whether it writes artifacts even if it passes.
+    pub is_replay: bool,
+}
+
+impl Detail {
+    pub const RESULT: Detail = Detail { has_points: false, has_report: false, is_replay: false };
+    pub const POINTS: Detail = Detail { has_points: true, ..Detail::RESULT };
+    pub const REPORT: Detail = Detail { has_report: true, ..Detail::RESULT };
+}

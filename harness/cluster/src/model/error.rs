@@ -1,0 +1,134 @@
+//! The error type of tests and hosts.
+
+use std::fmt;
+use std::panic::Location;
+
+#[cfg(feature = "etcd")]
+use mini_etcd::client::Code;
+
+/// The result of a test, a host or a client.
+pub type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// Any error, with the source location of the `?` that converted it.
+///
+/// It converts from every type that implements `Display` and `Debug`, including `String`,
+/// `Box<dyn Error>` and `anyhow::Error`. For that reason it cannot implement `Display` itself.
+/// `Debug` prints only the message, so that it reads well in a [note](crate::Sim::note).
+#[derive(Clone)]
+pub struct Error {
+    message: String,
+    /// Usually shows the error's sources, which `Display` leaves out.
+    debug: Option<String>,
+    location: &'static Location<'static>,
+    http_status: Option<u16>,
+    #[cfg(feature = "etcd")]
+    grpc_code: Option<Code>,
+}
+
+impl Error {
+    /// Returns the original error's message.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the HTTP status, such as 404, if the apiserver rejected a request from `Sim::kubectl`.
+    pub fn http_status(&self) -> Option<u16> {
+        self.http_status
+    }
+
+    /// Returns the gRPC code of a failed request from [`Sim::etcd`](crate::Sim::etcd). It is
+    /// `Unavailable` if no member responded.
+    #[cfg(feature = "etcd")]
+    pub fn grpc_code(&self) -> Option<Code> {
+        self.grpc_code
+    }
+
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn with_http_status(self, http_status: Option<u16>) -> Self {
+        Error { http_status, ..self }
+    }
+
+    #[cfg(feature = "etcd")]
+    pub(crate) fn with_grpc_code(self, code: Code) -> Self {
+        Error { grpc_code: Some(code), ..self }
+    }
+
+    /// Puts `context` in front of the message.
+    pub(crate) fn context(self, context: String) -> Self {
+        Error { message: format!("{context}: {}", self.message), ..self }
+    }
+
+    pub(crate) fn report(&self) -> String {
+        let Error { message, debug, location, .. } = self;
+        let mut text = message.clone();
+        // A location in this crate would not help the user.
+        if !location.file().starts_with(file!().trim_end_matches("model/error.rs")) {
+            text += &format!(" ({location})");
+        }
+        if let Some(debug) = debug {
+            text += &format!("\n  {debug}");
+        }
+        text
+    }
+}
+
+impl<E: fmt::Display + fmt::Debug> From<E> for Error {
+    #[track_caller]
+    fn from(error: E) -> Self {
+        let message = format!("{error:#}");
+        Error {
+            debug: Some(format!("{error:?}")).filter(|debug| !repeats(debug, &message)),
+            message,
+            location: Location::caller(),
+            http_status: None,
+            #[cfg(feature = "etcd")]
+            grpc_code: None,
+        }
+    }
+}
+
+/// Returns whether an error's `Debug` text only repeats its message: it is a string, or an I/O error without a source.
+///
+/// The text has to decide, because a boxed or borrowed error cannot be downcast here.
+fn repeats(debug: &str, message: &str) -> bool {
+    let quoted = format!("{message:?}");
+    match debug.split_once([':', '(']) {
+        _ if debug == message || debug == quoted => true,
+        Some(("Os { code" | "Kind", _)) => true,
+        Some(("Custom { kind" | "Error { kind", rest)) => rest.ends_with(&format!(": {quoted} }}")),
+        _ => false,
+    }
+}
+
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+/// Parses a version, or panics at the caller with the list of valid ones.
+#[cfg(feature = "etcd")]
+#[track_caller]
+pub(crate) fn parse_version<T: std::str::FromStr<Err: fmt::Display>>(text: &str) -> T {
+    match text.parse() {
+        Ok(version) => version,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[test]
+fn io_error_is_reported_once_unless_it_wraps_another() {
+    use std::io::{self, Read};
+    for error in [
+        io::Error::from_raw_os_error(111),
+        io::ErrorKind::TimedOut.into(),
+        io::Error::other("unknown host \"db\""),
+        io::empty().read_exact(&mut [0]).expect_err("no byte"),
+    ] {
+        let message = error.to_string();
+        assert_eq!(Error::from(&error).report(), message);
+        assert_eq!(Error::from(Box::<dyn std::error::Error>::from(error)).report(), message);
+    }
+    let wrapped = io::Error::other("x".parse::<u8>().expect_err("no number"));
+    assert!(Error::from(wrapped).report().contains("ParseIntError"));
+}

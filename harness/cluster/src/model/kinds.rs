@@ -1,0 +1,140 @@
+//! The table of faults that chaos can inject.
+//!
+//! A row has a kind of [`Chaos`], and the [`Action`]s by which a schedule names it. A fuzz target
+//! includes this file, so it imports nothing from this crate.
+
+use serde::{Deserialize, Serialize};
+
+/// What schedules and the planner know about an action.
+pub(crate) struct Traits {
+    /// The word between the victim and the peer, if the action has a peer.
+    pub peer_word: Option<&'static str>,
+    pub stops_programs: bool,
+    /// Whether it has no duration.
+    pub is_instant: bool,
+    /// What the planner adds to its cost at a call. A gradual fault depends little on the exact
+    /// call, so it is tried at fewer of them.
+    pub call_cost: u32,
+    /// What the planner adds to its cost in a pair. It is high if the action mostly leads to the same
+    /// recovery as a kill, a partition or a lost reply.
+    pub pair_cost: u32,
+}
+
+const SUDDEN: Traits = Traits {
+    peer_word: None,
+    stops_programs: false,
+    is_instant: false,
+    call_cost: 0,
+    pair_cost: 0,
+};
+const STOP: Traits = Traits { stops_programs: true, ..SUDDEN };
+const GRADUAL: Traits = Traits { call_cost: 3, pair_cost: 1, ..SUDDEN };
+const DISK: Traits = Traits { call_cost: 3, ..SUDDEN };
+
+const fn cut(peer_word: &'static str) -> Traits {
+    Traits { peer_word: Some(peer_word), call_cost: 2, pair_cost: 2, ..SUDDEN }
+}
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])+ $kind:ident { $($action:ident $words:literal $traits:expr),+ $(,)? })+) => {
+        /// A kind of fault for [`Sim::chaos`](crate::Sim::chaos).
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum Chaos {
+            $($(#[$doc])+ $kind,)+
+        }
+
+        impl Chaos {
+            /// Every kind, including those that later releases add. A [search](crate::Builder::search)
+            /// spends no runs on the kinds that cannot affect their target.
+            pub const ANY: &[Chaos] = &[$(Chaos::$kind),+];
+
+            pub(crate) fn actions(self) -> &'static [Action] {
+                match self {
+                    $(Chaos::$kind => &[$(Action::$action),+],)+
+                }
+            }
+        }
+
+        /// A kind of chaos with a fixed direction.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub(crate) enum Action {
+            $($($action,)+)+
+        }
+
+        impl Action {
+            pub const ALL: &[Action] = &[$($(Action::$action,)+)+];
+
+            pub fn kind(self) -> Chaos {
+                match self {
+                    $($(Action::$action)|+ => Chaos::$kind,)+
+                }
+            }
+
+            /// Returns the words in front of the victim. Users' pins contain them, so they never change.
+            pub fn words(self) -> &'static str {
+                match self {
+                    $($(Action::$action => concat!($words, " "),)+)+
+                }
+            }
+
+            pub fn traits(self) -> Traits {
+                match self {
+                    $($(Action::$action => $traits,)+)+
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// Kills a program, and restarts it later.
+    Kill { Kill "kill" STOP }
+    /// Pauses a program.
+    Pause { Pause "pause" STOP }
+    /// Cuts a host's power.
+    PowerLoss { PowerOff "power off" STOP }
+    /// Isolates a host or pod.
+    Partition { Isolate "isolate" SUDDEN }
+    /// Lets a request arrive but loses its reply, and resets the connection when the fault ends.
+    /// The target can be the client or the server.
+    LostReply { LoseReply "lose the replies of" SUDDEN }
+    /// Delays a host's packets by up to 1 s.
+    Latency { DelayPackets "delay the packets of" GRADUAL }
+    /// Drops up to half of a host's packets.
+    PacketLoss { DropPackets "drop half the packets of" GRADUAL }
+    /// Shifts a host's wall clock by up to 30 s.
+    ClockSkew {
+        ClockForward "advance the clock of" GRADUAL,
+        ClockBack "set back the clock of" GRADUAL,
+    }
+    /// Delays a host's disk operations by up to 1 s.
+    SlowDisk { SlowDisk "slow the disk of" DISK }
+    /// Partitions a host or pod from one other host, in one direction or both. Both can still reach the rest.
+    PartialPartition {
+        Cut "partition" cut("from"),
+        CutOutgoing "drop the packets from" cut("to"),
+        CutIncoming "drop the packets to" cut("from"),
+    }
+    /// Resets the TCP connections of a host or pod. New connections work.
+    ConnectionReset { Reset "reset the connections of" Traits { is_instant: true, pair_cost: 2, ..SUDDEN } }
+    /// Makes name lookups fail with a temporary error.
+    DnsFailure { FailLookups "fail the lookups of" SUDDEN }
+    /// Delivers each UDP datagram twice.
+    DuplicateDatagrams { Duplicate "duplicate the datagrams of" SUDDEN }
+    /// Swaps UDP datagrams with their successors.
+    ReorderDatagrams { Reorder "reorder the datagrams of" SUDDEN }
+    /// [Terminates](crate::Sim::terminate) a program with 30 s of grace, and restarts it later.
+    Terminate { Terminate "terminate" Traits { pair_cost: 2, ..STOP } }
+    /// Makes a host's disk writes fail for lack of space.
+    FullDisk { FillDisk "fill the disk of" DISK }
+}
+
+#[test]
+fn no_action_starts_with_the_words_of_another() {
+    for action in Action::ALL {
+        let mut matching =
+            Action::ALL.iter().filter(|other| other.words().starts_with(action.words()));
+        assert_eq!((matching.next(), matching.next()), (Some(action), None));
+    }
+}

@@ -1,0 +1,10 @@
+//! Plain data, which needs no running simulation.
+
+pub(crate) mod config;
+pub(crate) mod error;
+pub(crate) mod kinds;
+pub(crate) mod message;
+pub(crate) mod naming;
+pub(crate) mod outcome;
+pub(crate) mod pod;
+pub(crate) mod schedule;

@@ -1,0 +1,144 @@
+//! The result of a run: a short log for snapshots, or a failure report.
+
+use std::fmt;
+
+use harness_sim::Digest;
+
+use super::schedule::Schedule;
+
+/// A run that passed.
+///
+/// `Display` prints its faults and [notes](crate::Sim::note), one per line and without times, for use
+/// with `insta::assert_snapshot!`. A fault that changed nothing is marked `(no effect)`.
+#[non_exhaustive]
+pub struct Run<T = ()> {
+    /// The seed.
+    pub seed: u64,
+    /// A hash of all packets and server events. It is only comparable within one build.
+    pub digest: Digest,
+    /// What the test returned.
+    pub value: T,
+    pub(crate) transcript: Transcript,
+}
+
+impl<T> Run<T> {
+    /// Returns what the test used that is not simulated faithfully. Warnings are also printed.
+    pub fn warnings(&self) -> &[String] {
+        &self.transcript.warnings
+    }
+}
+
+impl<T> fmt::Display for Run<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.transcript.snapshot)
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Run<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut run = f.debug_struct("Run");
+        run.field("seed", &self.seed).field("value", &self.value).finish_non_exhaustive()
+    }
+}
+
+/// A run that failed, because:
+///
+/// - the test, a host or a pod returned an error;
+/// - any task panicked, even if the panic was caught;
+/// - a fault or a connection used an unknown name;
+/// - a host made a call that cannot be simulated, such as starting a thread; or
+/// - the [time limit](crate::Builder::time_limit) passed, or a busy loop stopped virtual time.
+///
+/// `Display` prints the reason, the faults and the messages around them, the last log lines and the replay command.
+#[non_exhaustive]
+pub struct Failure {
+    /// The seed.
+    pub seed: u64,
+    /// The reason.
+    pub message: String,
+    pub(crate) schedule: Box<Schedule>,
+    pub(crate) details: String,
+    pub(crate) others: Vec<Failure>,
+}
+
+impl Failure {
+    pub(crate) fn new(seed: u64, message: String, transcript: &Transcript) -> Self {
+        Failure {
+            seed,
+            message,
+            schedule: Box::default(),
+            details: transcript.details(),
+            others: Vec::new(),
+        }
+    }
+
+    /// Returns the minimal schedule that a [search](crate::Builder::search) found. For other
+    /// failures, it has no faults.
+    pub fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+
+    /// Returns the further failures that a search with [`keep_going`](crate::Builder::keep_going) has found.
+    pub fn others(&self) -> &[Failure] {
+        &self.others
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n\n{}", self.message, self.details)?;
+        for (number, other) in (2..).zip(&self.others) {
+            write!(f, "\n\n--- failure {number} ---\n{other}")?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+/// The texts that remain of a run.
+pub(crate) struct Transcript {
+    pub snapshot: String,
+    /// The faults, notes and last log lines, with their times.
+    pub timeline: String,
+    pub warnings: Vec<String>,
+    /// A line that says where the artifacts are.
+    pub artifacts: Option<String>,
+    pub replay: String,
+    /// An assertion after the run, such as a snapshot, also needs the logs and the seed.
+    pub prints_on_panic: bool,
+}
+
+impl Transcript {
+    fn details(&self) -> String {
+        format!("{}\nreplay with: {}", self.timeline, self.replay)
+    }
+}
+
+impl Drop for Transcript {
+    fn drop(&mut self) {
+        if self.prints_on_panic && std::thread::panicking() {
+            eprintln!("\n{}", self.details());
+        }
+    }
+}
+
+pub(crate) fn not_deterministic(difference: &str, shares_memory: bool) -> String {
+    let mut text = format!(
+        "the test is not deterministic: a second run of this seed had {difference}. Look for:"
+    );
+    if shares_memory {
+        text += "\n  - a static or a captured variable. Even an immutable lazy static, such as a `LazyLock<Regex>`, \
+                 changes `HashMap` order in the run that initialises it; initialise it first, or use `search`\
+                 \n  - a client that numbers its requests with a static, such as tokio-postgres; use `search`, \
+                 which gives each run its own process";
+    }
+    text + "\n  - a file that outlives a run, or a path or process ID in a message\
+            \n  - TLS through aws-lc, rustls's default provider, which ignores the seed; use ring instead"
+}

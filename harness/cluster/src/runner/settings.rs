@@ -1,0 +1,57 @@
+//! Reads how the test was started: its name, its flags and our variables.
+
+use std::env::{self, VarError};
+use std::num::NonZero;
+use std::str::FromStr;
+use std::thread;
+
+use crate::model::config::Config;
+
+/// Returns the seed of a single run or a baseline.
+pub(crate) fn first_seed(config: &Config) -> u64 {
+    let pinned = config.schedule.as_ref().and_then(|schedule| schedule.seed);
+    number_from_env("ANATOMY_SEED").or(pinned).unwrap_or(config.seed)
+}
+
+/// Reads a number from an environment variable. An empty variable counts as unset.
+///
+/// # Panics
+/// If the value is invalid.
+#[track_caller]
+pub fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) -> Option<T> {
+    match env::var(name).as_deref().map(str::trim) {
+        Ok("") | Err(VarError::NotPresent) => None,
+        Ok(text) => match text.parse() {
+            Ok(number) => Some(number),
+            Err(error) => panic!("invalid {name}={text}: {error}"),
+        },
+        Err(error) => panic!("invalid {name}: {error}"),
+    }
+}
+
+pub(crate) fn jobs() -> usize {
+    number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok()).map_or(1, NonZero::get)
+}
+
+/// The test harness names each test's thread after the test.
+pub(crate) fn test_name() -> Option<String> {
+    thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// Returns the command that runs the calling test.
+pub(crate) fn test_command() -> String {
+    let mut command = "cargo test".to_owned();
+    if let Ok(package) = env::var("CARGO_PKG_NAME") {
+        command += &format!(" -p {package}");
+    }
+    if let Some(test) = test_name() {
+        command += &format!(" -- --exact {test}{}", ignored_flag());
+    }
+    command
+}
+
+/// Returns the flag without which a replay command would skip an `#[ignore]` test, if such tests are running.
+pub fn ignored_flag() -> &'static str {
+    let runs_ignored = env::args_os().any(|it| it == "--ignored" || it == "--include-ignored");
+    if runs_ignored { " --include-ignored" } else { "" }
+}

@@ -1,0 +1,180 @@
+//! Plans the runs with two and three faults.
+//!
+//! Far more of them exist than fit any budget. Each key below names one way in which candidates are
+//! alike, and a candidate costs more for each doubling of the earlier ones with its key.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::candidate::{Candidate, Passed, Plan, action_cost, candidates, sort_by_cost};
+use crate::model::kinds::Action;
+use crate::model::schedule::{Fault, Moment};
+use crate::search::shared::counter::{Counter, log};
+use crate::search::shared::durations::{Choice, Durations};
+use crate::search::shared::points::Class;
+use crate::search::shared::trace::Trace;
+
+/// First faults of the same kind that have led to the same calls.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Recovery<'a> {
+    action: Action,
+    victim: &'a str,
+    duration: Duration,
+    calls: BTreeSet<Class>,
+}
+
+/// Pairs that differ only in when and for how long their first fault occurs.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SamePair<'a> {
+    first_action: Action,
+    first_victim: &'a str,
+    overlaps: bool,
+    call: Class,
+    second: Choice<'a>,
+}
+
+/// Pairs that hit the same two victims, and the second one in the same way.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SameVictims<'a> {
+    victims: [&'a str; 2],
+    second_action: Action,
+    overlaps: bool,
+}
+
+/// Third faults of the same kind at the same call.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SameThird {
+    call: Class,
+    action: Action,
+}
+
+/// Prefers second faults at calls that only the first fault has caused, such as retries and recovery
+/// code. One crash loop at each call comes first.
+pub(crate) fn pairs(
+    baseline: &Trace,
+    singles: &[Passed],
+    durations: Durations,
+    budget: usize,
+) -> Plan {
+    let routine = classes(baseline);
+    let mut recoveries = Counter::default();
+    let mut same_pairs = Counter::default();
+    let mut looping_calls = BTreeSet::new();
+    let mut all = Vec::new();
+    let mut crash_loops = Vec::new();
+    for single in singles {
+        let [first] = &single.schedule.faults[..] else { panic!("a single has one fault") };
+        let same_recovery = recoveries.next(Recovery {
+            action: first.action,
+            victim: &first.victim,
+            duration: first.duration,
+            calls: classes(&single.trace),
+        });
+        for mut second in successors(single, durations) {
+            let call = second.point.rank.class;
+            if is_crash_loop(single, &second, durations) && looping_calls.insert(call) {
+                crash_loops.push(Candidate { cost: 0, ..second });
+                continue;
+            }
+            let same_pair = same_pairs.next(SamePair {
+                first_action: first.action,
+                first_victim: &first.victim,
+                overlaps: second.overlaps,
+                call,
+                second: second.choice,
+            });
+            let is_routine = match second.point.moment {
+                Moment::DuringPrevious => second.point.victim == first.victim,
+                _ => routine.contains(&call),
+            };
+            second.cost += action_cost(first.action, &first.moment);
+            second.cost +=
+                first.action.traits().pair_cost + second.choice.action.traits().pair_cost;
+            second.cost += u32::from(is_routine);
+            second.cost += log(same_recovery.max(same_pair));
+            all.push(second);
+        }
+    }
+    spread_over_victims(&mut all);
+    all.extend(crash_loops);
+    Plan::cheapest(&mut all, budget, durations)
+}
+
+/// Returns whether a program is killed briefly at a call, and again when it repeats that call.
+fn is_crash_loop(single: &Passed, second: &Candidate<'_>, durations: Durations) -> bool {
+    let first = &single.schedule.faults[0];
+    let short_kill = (Action::Kill, durations.short);
+    (first.action, first.duration) == short_kill
+        && (second.choice.action, second.choice.duration) == short_kill
+        && second.point.rank.class == single.origin.class
+        && !second.overlaps
+}
+
+/// Many pairs look new, so each combination of victims and second fault gets its turn.
+fn spread_over_victims(pairs: &mut [Candidate<'_>]) {
+    sort_by_cost(pairs);
+    let mut earlier = Counter::default();
+    for second in pairs {
+        second.cost += log(earlier.next(SameVictims {
+            victims: [&second.base.faults[0].victim, &second.point.victim],
+            second_action: second.choice.action,
+            overlaps: second.overlaps,
+        }));
+    }
+}
+
+/// Adds a third fault at calls that only the pair has caused. It also repeats the second fault
+/// where its call comes up again, as in a crash loop.
+pub(crate) fn triples(
+    baseline: &Trace,
+    singles: &[Passed],
+    pairs: &[Passed],
+    durations: Durations,
+    budget: usize,
+) -> Plan {
+    let mut known = classes(baseline);
+    known.extend(singles.iter().flat_map(|single| classes(&single.trace)));
+    // Three long outages in a row mostly test how long the test waits.
+    let total_max = 2 * durations.long + durations.short;
+    let mut same_thirds = Counter::default();
+    let mut all = Vec::new();
+    for pair in pairs {
+        let [first, second] = &pair.schedule.faults[..] else { panic!("a pair has two faults") };
+        for mut third in successors(pair, durations) {
+            let Choice { action, duration, .. } = third.choice;
+            let call = third.point.rank.class;
+            let is_again =
+                (call, action, duration) == (pair.origin.class, second.action, second.duration);
+            let is_short = first.duration + second.duration + duration <= total_max;
+            if is_short && (is_again || !known.contains(&call)) {
+                third.cost += pair.origin.cost / 2;
+                third.cost += u32::from(first.action != action) + u32::from(!is_again);
+                third.cost += log(same_thirds.next(SameThird { call, action }));
+                all.push(third);
+            }
+        }
+    }
+    Plan::cheapest(&mut all, budget, durations)
+}
+
+/// Returns the faults that could follow the last one of a run.
+fn successors(run: &Passed, durations: Durations) -> Vec<Candidate<'_>> {
+    let Some((last, Some(start))) = run.schedule.faults.last().zip(run.trace.starts.last()) else {
+        return Vec::new();
+    };
+    let mut all = candidates(&run.schedule, &run.trace, durations);
+    for next in &mut all {
+        next.overlaps = next.point.at < start.at + last.duration;
+    }
+    all.retain(|next| !doubles(next, last));
+    all
+}
+
+/// A victim cannot have the same fault twice at once.
+fn doubles(next: &Candidate<'_>, last: &Fault) -> bool {
+    next.overlaps && next.point.victim == last.victim && next.choice.action == last.action
+}
+
+fn classes(trace: &Trace) -> BTreeSet<Class> {
+    trace.points.iter().map(|point| point.rank.class).collect()
+}

@@ -1,0 +1,35 @@
+//! Turns recorded points into schedules, most promising first.
+//!
+//! A *candidate* is one fault at one point, added to a schedule that has passed. Its *cost* grows
+//! with the logarithm of the number of similar things that come before it, so that each unit of cost
+//! stands for twice as many runs. Cheaper candidates run first. Equal costs are shuffled, so that a
+//! budget that is too small still covers all victims and the whole run.
+//!
+//! # Example
+//!
+//! `shop` sends `bank` a heartbeat each second, and one payment. The baseline gives these singles:
+//!
+//! | fault | level of its point | cost of its action | cost |
+//! |---|---|---|---|
+//! | lose the reply to the payment | 0 | 0 | 0 |
+//! | kill `bank` at the 5th heartbeat | 2 | 0 | 2 |
+//! | delay the packets at the payment | 0 | 3, because it is gradual | 3 |
+//! | kill `bank` at the 100th heartbeat | a repeat | | only in a later stage |
+//!
+//! If the first of them passes, its trace has new points, such as the payment's retry. A kill there
+//! is a pair of cost 0. A kill at the next heartbeat costs 1 more, because the baseline has that call
+//! too. Forty other singles may lead to the same calls, so the same kill after the 2nd of them costs 1
+//! more, after the 3rd and 4th 2 more, and so on.
+//!
+//! | module | plans |
+//! |---|---|
+//! | `singles` | one fault, from the baseline's points |
+//! | `combinations` | a second and a third fault, from the points of the runs that passed |
+//! | `random` | schedules for other seeds, and variations without faults |
+
+mod candidate;
+pub(super) mod combinations;
+pub(super) mod random;
+pub(super) mod singles;
+
+pub(super) use candidate::{Passed, Plan};

@@ -1,0 +1,68 @@
+//! Plans the runs that use other seeds.
+
+use std::time::Duration;
+
+use harness_env::Rng;
+
+use crate::model::kinds::Action;
+use crate::model::schedule::{Fault, Moment, Schedule};
+use crate::search::shared::durations::{Durations, is_instant, whole_millis};
+use crate::search::shared::trace::Trace;
+
+const RANDOM_FAULTS_MAX: u64 = 6;
+
+/// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
+pub(crate) fn schedule(
+    base: &Schedule,
+    baseline: &Trace,
+    durations: Durations,
+    seed: u64,
+) -> Schedule {
+    let rng = &mut Rng::from_key(seed);
+    let Durations { short, long } = durations;
+    let points = &baseline.points;
+    let points = &points[..points.partition_point(|point| !point.rank.is_repeat).max(1)];
+    let mut faults = Vec::new();
+    for _ in 0..=rng.below(RANDOM_FAULTS_MAX) {
+        let point = rng.pick(points).expect("the baseline has points");
+        let action = *rng.pick(&point.actions).expect("a point has actions");
+        let moment = match (rng.below(4), &point.moment) {
+            (0, Moment::Call(nth, call)) => {
+                Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
+            }
+            _ if action == Action::LoseReply => point.moment.clone(),
+            (1, _) if !faults.is_empty() => Moment::DuringPrevious,
+            (2, _) | (_, Moment::Time(_)) => {
+                Moment::Time(whole_millis(rng.duration(Duration::ZERO..baseline.length)))
+            }
+            _ => point.moment.clone(),
+        };
+        let longest = long / *rng.pick(&[45, 9, 3, 1]).expect("it is not empty");
+        let steps = (longest.as_millis() / short.as_millis()).max(1);
+        let duration = short * (1 + rng.below(steps as u64) as u32);
+        let duration = if is_instant(point, action) { Duration::ZERO } else { duration };
+        let peer = action.traits().peer_word.and_then(|_| rng.pick(&point.peers)).cloned();
+        faults.push(Fault {
+            action,
+            victim: point.victim.clone(),
+            peer,
+            moment,
+            words: Vec::new(),
+            duration,
+        });
+    }
+    Schedule {
+        faults,
+        splits_reads: rng.chance(0.3),
+        yields_at_locks: rng.chance(0.5),
+        seed: Some(seed),
+        ..base.clone()
+    }
+}
+
+/// Runs without faults, but with split reads and extra yields. The first one has the baseline's seed.
+pub(crate) fn variations(base: &Schedule, seed: u64, count: usize) -> Vec<Schedule> {
+    let seeds = [base.seed].into_iter().chain((1..).map(|offset| Some(seed.wrapping_add(offset))));
+    let vary = |seed| Schedule { splits_reads: true, yields_at_locks: true, seed, ..base.clone() };
+    seeds.take(count).map(vary).collect()
+}

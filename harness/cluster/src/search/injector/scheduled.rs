@@ -1,0 +1,88 @@
+//! The progress of one fault of a schedule.
+
+use std::cell::{Cell, OnceCell, RefCell};
+
+use super::calls::Observed;
+use super::windows::WindowId;
+use crate::faults::active::Undo;
+use crate::model::kinds::Action;
+use crate::model::message::contains;
+use crate::model::schedule::{Fault, Moment};
+use crate::search::shared::pins::Anchor;
+use crate::search::shared::trace::Start;
+use crate::state::report::{EntryId, report};
+
+/// It waits for its moment, starts at most once, and then ends.
+pub(super) struct Scheduled {
+    pub fault: Fault,
+    /// The messages of the calls that have counted towards its moment.
+    messages: RefCell<Vec<Vec<u8>>>,
+    /// Its log entry and its start, once it has started.
+    started: OnceCell<(EntryId, Start)>,
+    /// Its window and its undoing, while it lasts.
+    active: Cell<Option<(WindowId, Undo)>>,
+}
+
+impl Scheduled {
+    pub fn new(fault: Fault) -> Self {
+        Scheduled {
+            fault,
+            messages: RefCell::default(),
+            started: OnceCell::new(),
+            active: Cell::new(None),
+        }
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.started.get().is_some()
+    }
+
+    /// Counts a call of its victim. Returns whether it starts at this call.
+    pub fn is_due(&self, observed: &Observed<'_>) -> bool {
+        let Moment::Call(nth, wanted) = &self.fault.moment else { return false };
+        if !observed.is(wanted) || self.has_started() {
+            return false;
+        }
+        let Some(message) = observed.message() else { return observed.nth == *nth };
+        let mut messages = self.messages.borrow_mut();
+        let is_counted = messages.len() < *nth as usize
+            && self.fault.words.iter().all(|word| contains(&message.head, word));
+        if is_counted {
+            messages.push(message.head.clone());
+        }
+        is_counted && messages.len() == *nth as usize
+    }
+
+    /// Returns the message at which it starts, if there is one.
+    pub fn anchor(&self) -> Option<Anchor> {
+        self.messages.borrow().split_last().map(|(message, earlier)| Anchor::new(message, earlier))
+    }
+
+    /// `inject` has to log the fault before anything else.
+    pub fn start(&self, window: WindowId, start: Start, inject: impl FnOnce() -> Undo) {
+        let is_first = self.started.set((report().next_entry(), start)).is_ok();
+        assert!(is_first, "a fault starts once");
+        self.active.set(Some((window, inject())));
+    }
+
+    /// Undoes it if it lasts, and `selects` its window. Returns whether it did.
+    pub fn end_if(&self, selects: impl FnOnce(WindowId) -> bool) -> bool {
+        match self.active.take() {
+            Some((window, undo)) if selects(window) => {
+                undo();
+                true
+            }
+            other => {
+                self.active.set(other);
+                false
+            }
+        }
+    }
+
+    /// Returns its start at the end of the run, when its effect is known.
+    pub fn outcome(&self) -> Option<Start> {
+        let (entry, start) = self.started.get()?;
+        let is_void = self.fault.action == Action::Pause && self.fault.duration.is_zero();
+        Some(Start { has_effect: report().has_effect(*entry) && !is_void, ..start.clone() })
+    }
+}

@@ -1,0 +1,155 @@
+//! Finds a program on this machine, and builds its container.
+//!
+//! The statics here only save time. They hold facts about the machine, and cannot change a run.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use harness_env::Lock;
+use harness_vtime::{Base, Disk, Isolation, Launch, Machine, Root, Store};
+
+use super::program::Invocation;
+
+/// Hides `rdrand` and `rdseed` from aws-lc, BoringSSL and OpenSSL, so that their random numbers repeat.
+const WITHOUT_RDRAND: &str = "~0x4000000000000000:~0x40000";
+/// The user and the group `nobody`. PostgreSQL refuses to run as root.
+const NOBODY: [u32; 2] = [65_534; 2];
+/// The directories that end the `PATH`.
+const STANDARD: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/bin"];
+
+/// Why this machine cannot run programs.
+static OBSTACLE: LazyLock<Option<String>> = LazyLock::new(|| match harness_vtime::probe() {
+    Ok(Isolation::Namespaces) => None,
+    Ok(Isolation::None { reason }) => Some(reason),
+    Err(error) => Some(error.to_string()),
+});
+
+/// Does in the worker of a search what each forked run would repeat.
+pub(crate) fn warm_up() {
+    LazyLock::force(&OBSTACLE);
+    _ = base(&[]);
+}
+
+/// Must be called [outside](harness_sim::program_driver::outside) the run.
+pub(super) fn new_store() -> io::Result<Arc<Store>> {
+    if let Some(obstacle) = &*OBSTACLE {
+        return Err(io::Error::other(obstacle.clone()));
+    }
+    Store::new().map(Arc::new).map_err(io::Error::other)
+}
+
+/// Returns the files of this machine. `extra` are paths that would be hidden, for example in `/tmp`.
+fn base(extra: &[PathBuf]) -> io::Result<Base> {
+    static BASES: Lock<BTreeMap<Vec<PathBuf>, Base>> = Lock::new(BTreeMap::new());
+    let mut bases = BASES.lock();
+    if !bases.contains_key(extra) {
+        let mut needed = vec![env::current_exe()?, env::current_dir()?];
+        needed.extend(test_path());
+        needed.extend_from_slice(extra);
+        bases.insert(extra.to_vec(), Base::of_machine(&needed)?);
+    }
+    Ok(bases[extra].clone())
+}
+
+/// Returns the directories of the test's `PATH`.
+pub(super) fn test_path() -> Vec<PathBuf> {
+    env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect()
+}
+
+impl Invocation {
+    pub fn sets(&self, variable: &str) -> bool {
+        self.variables.contains_key(OsStr::new(variable))
+    }
+
+    /// Returns the absolute path of the executable on this machine.
+    pub fn find(&self) -> io::Result<PathBuf> {
+        let name = Path::new(&self.words[0]);
+        let own = self.variables.get(OsStr::new("PATH")).cloned();
+        let found =
+            which::which_in(name, own.or_else(|| env::var_os("PATH")), ".").map_err(|_| {
+                let is_path = name.components().count() > 1;
+                let problem =
+                    if is_path { "is not an executable file" } else { "is not on the PATH" };
+                io::Error::other(format!("{} {problem}", name.display()))
+            })?;
+        std::path::absolute(found)
+    }
+
+    /// The length of a variable can change a run, so the test's own `PATH` would keep a seed from repeating.
+    pub fn search_path(&self, executable: &Path) -> OsString {
+        let standard = STANDARD.map(Path::new);
+        let own = executable.parent().filter(|directory| !standard.contains(directory));
+        env::join_paths(own.into_iter().chain(standard)).unwrap_or(STANDARD.join(":").into())
+    }
+}
+
+/// A command whose executable has been found.
+pub(super) struct Executable<'a> {
+    command: &'a Invocation,
+    /// Its path in the container.
+    path: PathBuf,
+    /// The paths of this machine that the container has to show.
+    needed: Vec<PathBuf>,
+}
+
+impl<'a> Executable<'a> {
+    pub fn find(command: &'a Invocation) -> io::Result<Self> {
+        let given = PathBuf::from(&command.words[0]);
+        let mut needed = Vec::new();
+        let path = if given.starts_with(Disk::PATH) && !given.exists() {
+            // It is a script from `Program::file`.
+            given
+        } else {
+            let path = command.find()?;
+            needed.extend([path.canonicalize()?, path.clone()]);
+            path
+        };
+        let directory =
+            command.directory.as_ref().filter(|path| path.is_absolute() && path.exists());
+        needed.extend(directory.cloned());
+        Ok(Executable { command, path, needed })
+    }
+
+    pub fn is_in(&self, root: &Root) -> bool {
+        self.needed.iter().all(|path| root.find(path).is_some())
+    }
+
+    pub fn new_root(&self, machine: &Machine, hosts: &str) -> io::Result<Root> {
+        let root = machine.root(&base(&[])?, hosts)?;
+        if self.is_in(&root) {
+            return Ok(root);
+        }
+        let root = machine.root(&base(&self.needed)?, hosts)?;
+        match self.needed.iter().find(|path| root.find(path).is_none()) {
+            Some(path) => Err(io::Error::other(format!(
+                "{} is hidden, because a program has its own /data, /dev and /run; move it elsewhere",
+                path.display()
+            ))),
+            None => Ok(root),
+        }
+    }
+
+    pub fn launch(&self, machine: &Machine, root: Arc<Root>, hostname: &str) -> io::Result<Launch> {
+        let Executable { command, path, .. } = self;
+        let directory = Path::new(Disk::PATH).join(command.directory.clone().unwrap_or_default());
+        if !root.find(&directory).is_some_and(|place| place.is_dir()) {
+            let message = format!("its working directory {} does not exist", directory.display());
+            return Err(io::Error::other(message));
+        }
+        let mut launch = machine.launch(&command.words, hostname).map_err(io::Error::other)?;
+        launch
+            .env("PATH", command.search_path(path))
+            .env("HOSTNAME", hostname)
+            .env("NO_COLOR", "1")
+            .env("OPENSSL_ia32cap", WITHOUT_RDRAND);
+        for (name, value) in &command.variables {
+            launch.env(name, value);
+        }
+        launch.directory(directory).root(root, NOBODY, path.clone());
+        Ok(launch)
+    }
+}

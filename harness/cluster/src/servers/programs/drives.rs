@@ -1,0 +1,174 @@
+//! The disks of a run's programs, and what a power loss does to them.
+//!
+//! Each disk replaces a host's or a volume's directory, so the test and the kubelet keep using
+//! ordinary paths.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness_sim::Process;
+use harness_sim::posix::unsimulated;
+use harness_sim::program_driver::outside;
+use harness_vtime::{Disk, Machine, Network, Root, Store, export_files};
+use tokio::sync::watch;
+
+use super::names::Names;
+use super::program::Content;
+use super::start::Start;
+use super::{container, prepared};
+use crate::hosts::unit::Unit;
+use crate::hosts::user_code::user_code;
+use crate::model::pod::Mount;
+use crate::state::report::{fail, report};
+use crate::state::{self, config, world};
+
+/// What the programs of a run share.
+#[derive(Default)]
+pub(crate) struct Programs {
+    store: OnceCell<Arc<Store>>,
+    network: OnceCell<Network>,
+    /// By the subdirectory that each replaces.
+    drives: RefCell<BTreeMap<PathBuf, Rc<Drive>>>,
+    /// The simulated processes whose real processes still exist.
+    pub(super) drivers: RefCell<Vec<Weak<Process>>>,
+    pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
+}
+
+pub(crate) fn programs() -> Rc<Programs> {
+    state::get()
+}
+
+/// A disk, which outlives the programs that use it.
+pub(super) struct Drive {
+    pub machine: Machine,
+    /// The host whose program has last used it as `/data`.
+    host: RefCell<String>,
+    /// The hashes of what programs have added to it.
+    contents: RefCell<BTreeSet<u64>>,
+    /// The root file systems of a host's programs. They survive a restart. A pod gets a new one.
+    pub roots: RefCell<Vec<Arc<Root>>>,
+}
+
+impl Programs {
+    pub(super) fn network(&self) -> &Network {
+        self.network.get_or_init(|| Network::new(Arc::new(Names)))
+    }
+
+    /// Returns the disk for a subdirectory of the run.
+    pub(super) fn drive(&self, directory: &Path) -> io::Result<Rc<Drive>> {
+        let drive = self.new_drive(directory)?;
+        state::directory::directory().move_to(directory, &drive.machine.disk)?;
+        Ok(drive)
+    }
+
+    /// Returns the disk that a unit's program has at `/data`, with the program's files on it.
+    pub(super) fn data_drive(&self, unit: &Unit, content: &Content) -> io::Result<Rc<Drive>> {
+        let directory = self.data_directory(unit);
+        let drive = self.new_drive(&directory)?;
+        drive.host.replace(unit.host.clone());
+        if drive.contents.borrow_mut().insert(prepared::hash(content)) {
+            let date = Duration::from_nanos(world().wall().0 as u64) - world().now();
+            content.add_to(&drive.machine, date)?;
+        }
+        // The test's own files come last, so that they replace prepared ones.
+        self.drive(&directory)
+    }
+
+    fn new_drive(&self, directory: &Path) -> io::Result<Rc<Drive>> {
+        if let Some(drive) = self.drives.borrow().get(directory) {
+            return Ok(drive.clone());
+        }
+        if self.store.get().is_none() {
+            _ = self.store.set(outside(container::new_store)?);
+        }
+        let drive = Rc::new(Drive {
+            machine: Machine::new(self.store.get().expect("it was just set"))?,
+            host: RefCell::default(),
+            contents: RefCell::default(),
+            roots: RefCell::default(),
+        });
+        self.drives.borrow_mut().insert(directory.to_owned(), drive.clone());
+        Ok(drive)
+    }
+
+    fn data_directory(&self, unit: &Unit) -> PathBuf {
+        let Some(pod) = &unit.pod else { return Path::new("hosts").join(&unit.host) };
+        let writable = || pod.mounts.iter().filter(|mount| !mount.is_read_only);
+        let persistent = || writable().filter(|mount| mount.is_persistent);
+        let is_at_data = |mount: &&Mount| mount.path == Path::new(Disk::PATH);
+        let Some(data) = writable().find(is_at_data).or(persistent().next()) else {
+            return Path::new("containers")
+                .join(&pod.uid)
+                .join(&user_code().env().identity().process);
+        };
+        if let Some(other) = persistent().find(|mount| mount.volume != data.volume) {
+            report().warn(format!(
+                "power losses and disk faults affect the volume of {} at {}, but not the one at {}",
+                unit.name,
+                data.path.display(),
+                other.path.display()
+            ));
+        }
+        data.volume.clone()
+    }
+
+    /// Damages the disks of hosts that have just lost power.
+    pub fn undo_unsynced_writes(&self, hosts: &[String]) {
+        let drives = self.drives.borrow().clone();
+        for (index, drive) in drives.values().enumerate() {
+            let host = drive.host.borrow().clone();
+            if hosts.contains(&host)
+                && let Err(error) = unsimulated(|| self.lose_power(&host, index, drive))
+            {
+                fail(format!("cannot undo the unsynced writes of {host}: {error}"));
+            }
+        }
+    }
+
+    fn lose_power(&self, host: &str, index: usize, drive: &Drive) -> io::Result<()> {
+        let disk = &drive.machine.disk;
+        let loss = if self.loses_all_unsynced_writes() {
+            disk.lose_all_unsynced()?
+        } else {
+            let stream = format!("power loss {} of disk {index} on {host}", world().boot(host));
+            disk.lose_power(world().rng(&stream).bits())?
+        };
+        if let Some(text) = loss.describe(host) {
+            report().detail(text);
+        }
+        for root in drive.roots.borrow().iter() {
+            root.reboot();
+            if let Some(path) = root.written_file() {
+                report().warn(format!(
+                    "the power loss of {host} spares {}, because only /data loses unsynced writes",
+                    path.display()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The systematic stages of a search share one seed. If that seed kept the writes, none of them would lose any.
+    fn loses_all_unsynced_writes(&self) -> bool {
+        config()
+            .schedule
+            .as_ref()
+            .is_some_and(|schedule| schedule.seed.is_none() || schedule.loses_all_writes)
+    }
+
+    /// Copies each program's `/data` into `directory`.
+    pub fn export_drives(&self, directory: &Path) -> io::Result<()> {
+        for (path, drive) in self.drives.borrow().iter() {
+            if !drive.host.borrow().is_empty() {
+                let path = directory.join(path.strip_prefix("hosts").unwrap_or(path));
+                export_files(&drive.machine.disk.path(), &path)?;
+            }
+        }
+        Ok(())
+    }
+}

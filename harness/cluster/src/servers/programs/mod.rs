@@ -1,0 +1,39 @@
+//! Runs unchanged Linux programs as hosts, clients and pods, in virtual time (`harness-vtime`).
+//!
+//! An ordinary future of a simulated process drives each program, so faults and the search need no
+//! special case for it.
+//!
+//! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
+//! * `driver` executes a program once, and `supervisor` handles its output, signals and `start`.
+//! * `drives` keeps the disks of a run, and `names` answers DNS queries.
+//! * `container` and `prepared` work outside the run: they start processes, and cache prepared disks.
+
+mod container;
+mod driver;
+pub(crate) mod drives;
+#[expect(unsafe_code, reason = "calls a function by its address")]
+mod function;
+pub(crate) mod host;
+mod migrations;
+mod names;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod pod;
+mod postgres;
+mod prepared;
+mod program;
+mod redis;
+mod start;
+mod supervisor;
+
+pub(crate) use container::warm_up;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+pub use postgres::Postgres;
+pub use program::Program;
+pub use redis::Redis;
+
+/// Encodes a user name, password or database for a URL.
+fn percent_encode(text: &str) -> String {
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
+}

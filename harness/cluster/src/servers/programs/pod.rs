@@ -1,0 +1,50 @@
+//! Lets a real program stand for an image in the user's manifests.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use super::Program;
+use crate::hosts::launch::erase;
+use crate::hosts::units::units;
+use crate::model::pod::ContainerCommand;
+use crate::servers::kubernetes::image;
+
+#[track_caller]
+pub(crate) fn add_image(name: &str, program: Program) {
+    let main = erase(async move |env| {
+        let unit = units().caller().expect("a container has a unit");
+        let pod = unit.pod.as_ref().expect("a container has a pod");
+        program.clone().in_container(&pod.command).run(&env).await
+    });
+    image::add(name, main, true);
+}
+
+impl Program {
+    fn in_container(mut self, container: &ContainerCommand) -> Self {
+        if let Some((first, arguments)) = container.command.split_first() {
+            if let Some(other) = self.other_executable(first) {
+                self.command.words = vec![other];
+                self.command.name.clone_from(first);
+            }
+            self = self.args(arguments);
+        }
+        if let Some(directory) = &container.directory {
+            self = self.current_dir(directory);
+        }
+        self.args(&container.args)
+    }
+
+    /// Finds the executable that a path in the real image stands for, unless that is the program.
+    fn other_executable(&mut self, path: &str) -> Option<OsString> {
+        let name = Path::new(path).file_name()?;
+        let own = self.command.find().ok()?;
+        if name == "sh" || name == "bash" {
+            // The script can then start the program by its name.
+            let search_path = self.command.search_path(&own);
+            self.command.variables.entry("PATH".into()).or_insert(search_path);
+            return Some(name.to_owned());
+        }
+        let sibling = own.with_file_name(name);
+        (sibling != own && sibling.is_file()).then(|| sibling.into())
+    }
+}

@@ -1,0 +1,195 @@
+//! Describes a real program.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::path::{Component, Path, PathBuf};
+use std::process::Command;
+
+use super::driver;
+use crate::model::error::Result;
+use harness_env::Env;
+
+/// An unchanged Linux program, for [`Sim::program`](crate::Sim::program). It also converts from a
+/// [`Command`].
+///
+/// It runs as the user `nobody` in `/data`, which is its host's simulated disk. It can read the
+/// files of this machine, but its writes to them stay private, and `/tmp` starts empty. It inherits
+/// no environment variable.
+///
+/// It needs x86-64 Linux with user namespaces.
+#[derive(Clone, Debug)]
+#[must_use = "pass it to `Sim::program`"]
+#[non_exhaustive]
+pub struct Program {
+    pub(super) command: Invocation,
+    pub(super) content: Content,
+    /// The port that makes it ready.
+    pub(super) port: Option<u16>,
+    pub(super) stop_signal: i32,
+    /// Files on the disk that are removed before each start.
+    pub(super) stale_files: Vec<PathBuf>,
+    /// Whether it starts again after it has exited because of a disk fault, as under systemd.
+    pub(super) outlasts_disk_faults: bool,
+    /// Why a recipe cannot run.
+    pub(super) problem: Option<String>,
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Invocation {
+    /// The name in messages.
+    pub name: String,
+    /// The executable and its arguments.
+    pub words: Vec<OsString>,
+    pub variables: BTreeMap<OsString, OsString>,
+    pub directory: Option<PathBuf>,
+}
+
+/// What a program adds to its disk before its first start.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Content {
+    pub files: BTreeMap<PathBuf, Vec<u8>>,
+    pub preparation: Vec<Invocation>,
+}
+
+impl Program {
+    /// Names a program by its path, or by its name on the test's `PATH`.
+    pub fn new(program: impl AsRef<OsStr>) -> Self {
+        let name = Path::new(&program).file_name().unwrap_or_default();
+        let command = Invocation {
+            name: name.to_string_lossy().into_owned(),
+            words: vec![program.as_ref().to_owned()],
+            variables: BTreeMap::new(),
+            directory: None,
+        };
+        Program {
+            command,
+            content: Content::default(),
+            port: None,
+            stop_signal: libc::SIGTERM,
+            stale_files: Vec::new(),
+            outlasts_disk_faults: false,
+            problem: None,
+        }
+    }
+
+    /// Adds an argument.
+    pub fn arg(self, argument: impl Into<OsString>) -> Self {
+        self.args([argument])
+    }
+
+    /// Adds arguments.
+    pub fn args(mut self, arguments: impl IntoIterator<Item: Into<OsString>>) -> Self {
+        self.command.words.extend(arguments.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets an environment variable. [`Sim::set_var`](crate::Sim::set_var) and manifests override it.
+    pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
+        self.command.variables.insert(name.into(), value.into());
+        self
+    }
+
+    /// Sets the working directory. A relative path starts at `/data`.
+    ///
+    /// Pass `env!("CARGO_MANIFEST_DIR")` for a service that reads its configuration from your package.
+    pub fn current_dir(mut self, path: impl Into<PathBuf>) -> Self {
+        self.command.directory = Some(path.into());
+        self
+    }
+
+    /// Makes [`Starting`](crate::Starting) wait for this TCP port, instead of the first one that
+    /// other hosts can reach.
+    pub fn port(self, port: u16) -> Self {
+        Program { port: Some(port), ..self }
+    }
+
+    /// Puts a file on the disk, before any command of [`prepare`](Self::prepare) runs. It is
+    /// executable if it starts with `#!`.
+    ///
+    /// # Panics
+    /// If the path is empty or absolute, or contains `..`.
+    #[track_caller]
+    pub fn file(mut self, path: impl AsRef<Path>, content: impl Into<Vec<u8>>) -> Self {
+        let path = path.as_ref();
+        let is_inside =
+            path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+        assert!(
+            is_inside && path.file_name().is_some(),
+            "{path:?} is not a file on the disk; give a path relative to /data"
+        );
+        let parts = path.components().filter(|part| *part != Component::CurDir);
+        self.content.files.insert(parts.collect(), content.into());
+        self
+    }
+
+    /// Adds a command that fills the disk, such as `initdb`. It has no network and meets no fault.
+    ///
+    /// The result is cached in `target`, or in `ANATOMY_DISKS`, until a command, its executable or a
+    /// [`file`](Self::file) changes. So pass all other input through `file`.
+    pub fn prepare(mut self, command: impl Into<Program>) -> Self {
+        let Program { command, content, problem, .. } = command.into();
+        self.content.files.extend(content.files);
+        self.content.preparation.extend(content.preparation);
+        self.content.preparation.push(command);
+        self.problem = self.problem.or(problem);
+        self
+    }
+
+    /// Runs the program in the calling host, client or pod until it ends.
+    ///
+    /// # Errors
+    /// It has failed. The message has its last lines.
+    pub async fn run(&self, env: &Env) -> Result {
+        driver::run(self, env, driver::Purpose::Command).await.map(drop)
+    }
+
+    /// Like [`run`](Self::run), and returns its standard output and standard error together.
+    ///
+    /// # Errors
+    /// It has failed. The message has its last lines.
+    pub async fn output(&self, env: &Env) -> Result<String> {
+        let bytes = driver::run(self, env, driver::Purpose::Output).await?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    pub(super) fn named(mut self, name: &str) -> Self {
+        self.command.name = name.to_owned();
+        self
+    }
+
+    /// Returns a program that fails the test when it starts.
+    pub(super) fn unavailable(name: &str, problem: String) -> Self {
+        Program { problem: Some(problem), ..Program::new(name) }
+    }
+}
+
+impl From<&Command> for Program {
+    fn from(command: &Command) -> Self {
+        let mut program = Program::new(command.get_program()).args(command.get_args());
+        for (name, value) in command.get_envs() {
+            if let Some(value) = value {
+                program = program.env(name, value);
+            }
+        }
+        program.command.directory = command.get_current_dir().map(Into::into);
+        program
+    }
+}
+
+impl From<&mut Command> for Program {
+    fn from(command: &mut Command) -> Self {
+        Program::from(&*command)
+    }
+}
+
+impl From<Command> for Program {
+    fn from(command: Command) -> Self {
+        Program::from(&command)
+    }
+}
+
+impl From<&Program> for Program {
+    fn from(program: &Program) -> Self {
+        program.clone()
+    }
+}
