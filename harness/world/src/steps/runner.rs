@@ -165,7 +165,7 @@ impl StepRunner {
             false => self.world.start(&self.machine, &actor, program),
         };
         // The process starts only when this task waits.
-        let _ = sender.send(worker.id);
+        let _ = sender.send(worker.id.0);
         let why = match worker.exited().await {
             Exit::Returned(result) => result.err()?,
             Exit::Crashed(why) | Exit::Unsupported(why) => format!("its tool crashed: {why}"),

@@ -234,12 +234,13 @@ fn with_warnings() -> (Outcome, [&'static str; 5]) {
 #[test]
 fn warnings_stay_visible() {
     let (mut outcome, expected) = with_warnings();
-    let mut programs = RealPrograms::default();
-    programs.not_exact = Some("it used rdrand".to_owned());
-    programs.notes = vec!["a socket option is ignored".to_owned()];
     let lines = (0..50).map(|n| (3.002, format!("line {n}"))).collect();
-    programs.logs = vec![ProgramLog { of: "db".to_owned(), lines }];
-    outcome.real_programs = Some(programs);
+    outcome.real_programs = Some(RealPrograms {
+        not_exact: Some("it used rdrand".to_owned()),
+        notes: vec!["a socket option is ignored".to_owned()],
+        logs: vec![ProgramLog { of: "db".to_owned(), lines }],
+        ..RealPrograms::default()
+    });
     let mut scenario = (*fixtures::request().scenario).clone();
     scenario.workload.journeys[0].rate = 0.01;
     let page = plain(&run_screen(&scenario, &outcome));

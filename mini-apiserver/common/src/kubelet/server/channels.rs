@@ -40,7 +40,7 @@ pub(super) enum Event {
 }
 
 pub(super) enum Channels {
-    WebSocket(Socket),
+    WebSocket(Box<Socket>),
     Spdy(Box<Spdy>),
 }
 
@@ -78,7 +78,7 @@ impl Channels {
             let (response, socket) = handshake.accept(Some(protocol).filter(|it| !it.is_empty()));
             call.executor.execute(async move {
                 let Ok(socket) = socket.await else { return };
-                let _ = work(Channels::WebSocket(socket), protocol).await;
+                let _ = work(Channels::WebSocket(Box::new(socket)), protocol).await;
             });
             return Ok(response.map(|()| Full::default().boxed_unsync()));
         }
