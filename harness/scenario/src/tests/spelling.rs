@@ -169,13 +169,16 @@ fn former_path_of_a_built_in_file_still_selects_it() {
 }
 
 #[test]
-fn numbers_in_quotes_and_a_markdown_fence_change_nothing() {
+fn numbers_in_quotes_change_nothing() {
     assert_same(PROBE, &PROBE.replace("= 3", "= \"3\"").replace("= 4.0", "= '4.0'"));
-    assert_same(PROBE, &format!("\n```toml\n{PROBE}```\n"));
-    let wrong = format!("```toml\n{}```", PROBE.replace("= 3", "= \"many\""));
-    assert_eq!(parse(&wrong).expect_err("no number").line(), 7);
-    let error = parse(&format!("```toml\n{PROBE}```\nThat is all.")).expect_err("prose");
-    assert!(error.allowed().is_some_and(|help| help.contains("Markdown fence")), "{error}");
+}
+
+#[test]
+fn markdown_fence_is_named_as_the_cause() {
+    for text in [format!("\n```toml\n{PROBE}```\n"), format!("```\n{PROBE}```\nThat is all.")] {
+        let error = parse(&text).expect_err("a fence");
+        assert!(error.allowed().is_some_and(|help| help.contains("Markdown fence")), "{error}");
+    }
 }
 
 #[test]
