@@ -211,10 +211,10 @@ fn supplied_value_that_cannot_be_tested_fails_the_test() {
 }
 
 #[test]
-fn selected_faults_must_apply_to_an_upgrade_but_not_to_spec_changes() {
+fn change_without_a_moment_for_the_selected_faults_says_so() {
     let upgrade = sites(Habit::Migrates).upgrade_from(version(Habit::Legacy));
-    let failure = upgrade.faults(["expired-lease"]).run().unwrap_err();
-    assert!(failure.title().contains("none of the selected faults applies"), "{failure}");
+    let coverage = upgrade.faults(["expired-lease"]).coverage().unwrap();
+    assert!(coverage.to_string().contains("this test only runs changes"), "{coverage}");
     let coverage = titles(Habit::Correct).faults(["kill"]).schedules(1).coverage().unwrap();
     assert!(coverage.to_string().contains("this test only runs changes"), "{coverage}");
 }

@@ -107,8 +107,8 @@ impl<'a> Plan<'a> {
             all = order::alternate_with_late_watches(all);
         }
         let (changes, change_coverage) = case.changes(&expected).map_err(Failure::of_host)?;
-        let wants_faults = settings.has_chosen_faults && !settings.faults.is_empty();
-        if wants_faults && !case.has_faults() {
+        // An upgrade after which the operator has nothing to write is correct, and has no moment for a fault.
+        if settings.has_chosen_faults && all.is_empty() && !changes.is_empty() {
             warnings.push(
                 "none of the selected faults is injected: this test only runs changes".to_owned(),
             );
@@ -117,8 +117,7 @@ impl<'a> Plan<'a> {
             changes.iter().chain(&all).take(budget).map(|it| Schedule(vec![it.clone()])).collect();
         let rest = budget - schedules.len();
         schedules.extend(order::pairs(&all, &mut Rng::from_key(settings.seed), rest));
-        let needs_faults = changes.is_empty() || (wants_faults && case.has_faults());
-        if budget > 0 && all.is_empty() && needs_faults && case.has(EFFECTS) {
+        if budget > 0 && all.is_empty() && changes.is_empty() && case.has(EFFECTS) {
             good.violation =
                 Some(no_effect("none of the selected faults applies to the program's requests"));
             return Err(Failure::without_faults(&good, 2));
