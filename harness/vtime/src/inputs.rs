@@ -2,15 +2,18 @@
 //!
 //! An input is a path that a program executes, opens for reading or calls `stat` on, whether or not it exists.
 //! Recording changes nothing in a run. It belongs to the process and its forks, which append to one file in memory.
+//! A [`Recorder`] instead gets the inputs of chosen programs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use harness_env::Lock;
 use rustix::fs::{MemfdFlags, OFlags, fcntl_setfl, memfd_create};
@@ -22,7 +25,7 @@ static LOG: OnceLock<File> = OnceLock::new();
 static LOGGED: Lock<BTreeSet<Input>> = Lock::new(BTreeSet::new());
 
 /// A path on this machine that a program has used.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Input {
     /// It is absolute.
     pub path: PathBuf,
@@ -41,6 +44,61 @@ impl Input {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (letter, path) = bytes.strip_suffix(b"\0")?.split_first()?;
         Some(Input { path: OsStr::from_bytes(path).into(), is_opened: *letter == b'o' })
+    }
+
+    /// Returns its present stamp, without reading a file's content.
+    pub fn stamp(&self) -> Stamp {
+        match self.path.metadata() {
+            Err(_) => Stamp::Missing,
+            Ok(found) if !found.is_dir() => Stamp::of_file(&found),
+            // The times of a directory also change with files that come and go.
+            Ok(_) => {
+                let entries = self.is_opened.then(|| fs::read_dir(&self.path).ok()).flatten();
+                let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
+                let hasher = BuildHasherDefault::<DefaultHasher>::default();
+                Stamp::Directory { names: hasher.hash_one(BTreeSet::from_iter(names)) }
+            }
+        }
+    }
+}
+
+/// Changes whenever an input does. It also differs for a copy of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Stamp {
+    /// The path leads nowhere.
+    Missing,
+    /// A directory.
+    Directory {
+        /// A hash of its entries' names, if it was opened.
+        names: u64,
+    },
+    /// Any other file.
+    File {
+        /// It tells apart the targets of a link.
+        inode: u64,
+        /// In bytes.
+        length: u64,
+        /// The `ctime` in seconds and nanoseconds. Unlike the `mtime`, no tool can set it back.
+        changed: [i64; 2],
+    },
+}
+
+impl Stamp {
+    /// Returns the stamp of a file that is not a directory.
+    pub fn of_file(found: &Metadata) -> Self {
+        let changed = [found.ctime(), found.ctime_nsec()];
+        Stamp::File { inode: found.ino(), length: found.len(), changed }
+    }
+}
+
+/// Collects the inputs of the programs that are [launched](crate::Launch::record_inputs) with a clone of it.
+#[derive(Clone, Default)]
+pub struct Recorder(Arc<Lock<BTreeMap<Input, Stamp>>>);
+
+impl Recorder {
+    /// Returns each input with its stamp from before the first use, so a later change always shows.
+    pub fn stamps(&self) -> Vec<(Input, Stamp)> {
+        Vec::from_iter(self.0.lock().clone())
     }
 }
 
@@ -82,8 +140,8 @@ pub fn add(input: Input) {
     }
 }
 
-pub(crate) fn is_recording() -> bool {
-    LOG.get().is_some()
+pub(crate) fn is_recording(container: &Shared) -> bool {
+    LOG.get().is_some() || container.recorder.is_some()
 }
 
 /// Records an absolute path as the programs of a container see it.
@@ -94,5 +152,11 @@ pub(crate) fn note(container: &Shared, path: &Path, is_opened: bool) {
     };
     // These have no files of the machine, and the stores are reached through /proc.
     let is_of_machine = |path: &PathBuf| !OWN.iter().any(|own| path.starts_with(own));
-    sources.into_iter().filter(is_of_machine).for_each(|path| add(Input { path, is_opened }));
+    for path in sources.into_iter().filter(is_of_machine) {
+        let input = Input { path, is_opened };
+        if let Some(Recorder(stamps)) = &container.recorder {
+            stamps.lock().entry(input.clone()).or_insert_with_key(Input::stamp);
+        }
+        add(input);
+    }
 }

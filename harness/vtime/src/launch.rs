@@ -19,6 +19,7 @@ use crate::child::{BUFFER_SIZE, Child, Life};
 use crate::container::{Groups, Interior, Root, Sandbox, Shared, Site, mount_failure};
 use crate::disk::Disk;
 use crate::error::{Context, Error, Requirement};
+use crate::inputs::Recorder;
 use crate::kernel::{self, Plan, Spawned, Stage};
 use crate::loopback::Loopback;
 use crate::output::{self, Forward, Forwarding, Output};
@@ -72,6 +73,7 @@ pub struct Launch {
     counts_readings: bool,
     disk: Option<Disk>,
     points: Points,
+    recorder: Option<Recorder>,
 }
 
 /// The standard input of a program without [`Launch::streams`].
@@ -111,6 +113,7 @@ impl Launch {
             input: Input::Empty,
             keeps_output: false,
             label: None,
+            recorder: None,
             forward: None,
             permission_hint: None,
             is_shuffled: false,
@@ -248,6 +251,12 @@ impl Launch {
     /// If the disk is [connected](Disk::connect), the program has to [join](Child::join) an interface.
     pub fn disk(&mut self, disk: Disk) -> &mut Self {
         self.disk = Some(disk);
+        self
+    }
+
+    /// Tells `recorder` which files of this machine the program uses.
+    pub fn record_inputs(&mut self, recorder: Recorder) -> &mut Self {
+        self.recorder = Some(recorder);
         self
     }
 
@@ -409,6 +418,7 @@ impl Launch {
         let mut shared =
             Shared { hostname: self.hostname, groups: self.groups, ..Shared::default() };
         self.site.iter().for_each(|(site, _)| site.share(&mut shared));
+        shared.recorder = self.recorder;
         let is_guest = matches!(self.site, Some((Site::Running(_), _)));
         let mut life = Life::new(pid, pidfd, self.shared).to("start /bin/sh")?;
         life.site = self.site.map(|(site, _)| site);

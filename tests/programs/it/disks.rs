@@ -1,7 +1,8 @@
 //! The files of programs, and the cache of prepared disks.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::time::UNIX_EPOCH;
 
 use anatomy_cluster::{Program, Sim, sim};
 use tokio::time::sleep;
@@ -72,7 +73,10 @@ fn scripts_on_the_disk_and_in_a_temporary_directory_run() {
 fn prepared(input: &str) -> String {
     let preparation =
         shell("mkdir -m 700 d; cp input d/copy; ln -s d/copy link; sleep 60; date +%R > time");
-    let program = shell("stat -c %a d; cat link time").file("input", input).prepare(preparation);
+    output(&shell("stat -c %a d; cat link time").file("input", input).prepare(preparation))
+}
+
+fn output(program: &Program) -> String {
     let test = async |sim: Sim| {
         let program = program.clone();
         sim.client("box", async move |env| program.output(&env).await).await
@@ -112,6 +116,61 @@ fn cache_survives_parallel_and_interrupted_tests_and_is_bounded() {
     let sizes = Vec::from_iter(
         fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()),
     );
-    assert_eq!(sizes.len(), 33, "32 archives and the lock");
-    assert_eq!(sizes.iter().filter(|size| **size > 0).count(), 2);
+    assert_eq!(sizes.len(), 35, "32 archives, two manifests and the lock");
+    assert_eq!(sizes.iter().filter(|size| **size > 0).count(), 4);
+}
+
+#[test]
+fn prepared_disk_follows_the_files_of_this_machine() {
+    require!();
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
+    let write = |name, text| {
+        fs::write(path(name), text).unwrap();
+        // As after `cp -p`, or in the Nix store.
+        File::open(path(name)).unwrap().set_modified(UNIX_EPOCH).unwrap();
+    };
+    fs::create_dir(path("parts")).unwrap();
+    write("parts/1", "a");
+    let preparation = shell("cat parts/* optional > /data/all; true").current_dir(directory.path());
+    let program = shell("cat all").prepare(preparation);
+    assert_eq!(output(&program), "a");
+    for (name, text, expected) in
+        [("parts/1", "b", "b"), ("parts/2", "c", "bc"), ("optional", "d", "bcd")]
+    {
+        write(name, text);
+        assert_eq!(output(&program), expected);
+    }
+}
+
+#[test]
+fn cache_is_reused_unless_it_is_damaged() {
+    require!();
+    let Some(cache) = std::env::var_os("CHILD") else {
+        let cache = tempfile::tempdir().unwrap();
+        let path = cache.path().to_str().unwrap();
+        let mut child = rerun("disks::cache_is_reused_unless_it_is_damaged", path);
+        let output = child.env("ANATOMY_DISKS", path).output().unwrap();
+        return assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    };
+    let expected = prepared("intact");
+    let find = |extension: &str| {
+        let mut paths = fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().path());
+        paths.find(|path| path.extension().unwrap() == extension).unwrap()
+    };
+    let archive = find("anatomy-disk");
+    // A removed archive has no links left.
+    let is_rebuilt = || {
+        let old = File::open(&archive).unwrap();
+        assert_eq!(prepared("intact"), expected);
+        old.metadata().unwrap().nlink() == 0
+    };
+    for path in [&archive, &find("anatomy-inputs")] {
+        assert!(!is_rebuilt());
+        let length = fs::read(path).unwrap().len();
+        for zeros in [0, length] {
+            fs::write(path, vec![0; zeros]).unwrap();
+            assert!(is_rebuilt(), "{} has {zeros} zeros", path.display());
+        }
+    }
 }

@@ -9,6 +9,7 @@ use harness_env::Lock;
 use super::dates::Dates;
 use super::mount_table::MountTable;
 use super::root::Root;
+use crate::inputs::Recorder;
 use crate::limits::Limits;
 
 /// What a container shares with its commands.
@@ -24,6 +25,7 @@ pub(crate) struct Shared {
     pub limits: Arc<Lock<BTreeMap<i32, (i32, Limits)>>>,
     /// The threads of the commands.
     pub guests: Arc<Lock<BTreeSet<i32>>>,
+    pub recorder: Option<Recorder>,
 }
 
 /// The groups that a container sees besides its own.

@@ -3,16 +3,20 @@
 //! Every run restores the archive, including the run that has created it, so an empty cache changes
 //! nothing. Readers need no lock: an archive appears by a rename, and stays readable after its
 //! removal while it is open.
+//!
+//! A manifest beside each archive lists the files of this machine that the commands have used. It
+//! seals their stamps and the archive's own, so a stale or overwritten archive is built again.
+//! Hashing their content instead would cost each run more than restoring the disk.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{self, Seek};
-use std::os::unix::fs::MetadataExt;
+use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use harness_sim::program_driver::outside;
+use harness_vtime::inputs::{self, Input, Recorder, Stamp};
 use harness_vtime::{Clock, Event, Exit, Machine};
 
 use super::container::{Executable, new_store};
@@ -22,6 +26,7 @@ const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
 /// The cache drops the least recently used archives beyond these limits.
 const CACHE_LIMITS: Limits = Limits { archives: 32, bytes: 1 << 30 };
 const ARCHIVE_EXTENSION: &str = "anatomy-disk";
+const MANIFEST_EXTENSION: &str = "anatomy-inputs";
 /// The virtual time that one command may take.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 const SHOWN_LINES: usize = 10;
@@ -59,29 +64,27 @@ impl Content {
         Ok(())
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the age of an archive decides no result")]
     fn open_archive(&self, date: Duration) -> io::Result<(PathBuf, File)> {
         let cache = cache_directory()?;
-        let path = cache.join(format!("{:016x}.{ARCHIVE_EXTENSION}", self.key(date)?));
+        let path = cache.join(format!("{:016x}.{ARCHIVE_EXTENSION}", self.key(date)));
         let unwritable = |error| {
             let cache = cache.display();
             io::Error::other(format!(
                 "cannot write to {cache}: {error}; set {CACHE_VARIABLE} to another directory"
             ))
         };
-        if let Ok(archive) = File::open(&path) {
-            // The time only decides which archive is evicted first. No run sees it.
-            _ = archive.set_modified(SystemTime::now());
+        if let Some(archive) = open_unchanged(&path) {
             return Ok((path, archive));
         }
         // Parallel tests and runs wait for the first one. The lock ends with its process.
         fs::create_dir_all(&cache).map_err(unwritable)?;
         let lock = File::create(cache.join("anatomy.lock")).map_err(unwritable)?;
         lock.lock()?;
-        if let Ok(archive) = File::open(&path) {
+        if let Some(archive) = open_unchanged(&path) {
             return Ok((path, archive));
         }
-        let machine = self.prepare(date)?;
+        let recorder = Recorder::default();
+        let machine = self.prepare(date, &recorder)?;
         let partial = cache.join("anatomy.partial");
         let save = || {
             let mut archive = File::options()
@@ -94,43 +97,73 @@ impl Content {
             archive.sync_all()?;
             archive.rewind()?;
             evict(&cache, &CACHE_LIMITS)?;
-            fs::rename(&partial, &path).map(|()| archive)
+            // A rename changes the stamp, so the manifest comes after it.
+            fs::rename(&partial, &path)?;
+            let manifest = manifest(&archive, &recorder.stamps())?;
+            fs::write(path.with_extension(MANIFEST_EXTENSION), manifest).map(|()| archive)
         };
         let archive = save().map_err(unwritable)?;
         Ok((path, archive))
     }
 
-    fn key(&self, date: Duration) -> io::Result<u64> {
-        let mut executables = Vec::new();
-        for command in &self.preparation {
-            // A script from `Program::file` is covered by its content.
-            if let Ok(path) = command.find() {
-                let found = path.metadata()?;
-                executables.push((path, found.len(), found.mtime(), found.mtime_nsec()));
-            }
-        }
-        Ok(hash((env!("CARGO_PKG_VERSION"), self, date, executables)))
+    /// Covers what is known before the commands run. The manifest covers the rest.
+    fn key(&self, date: Duration) -> u64 {
+        // A script from `Program::file` is not found, but covered by its content.
+        let executables = Vec::from_iter(self.preparation.iter().flat_map(Invocation::find));
+        hash((env!("CARGO_PKG_VERSION"), self, date, executables))
     }
 
     /// Uses a store of its own, so that the run's store is the same with and without the cache.
-    fn prepare(&self, date: Duration) -> io::Result<Machine> {
+    fn prepare(&self, date: Duration, recorder: &Recorder) -> io::Result<Machine> {
         let machine = Machine::new(&new_store()?)?;
         self.write_files(&machine)?;
         let mut clock = Clock { elapsed: Duration::ZERO, wall: date };
         for command in &self.preparation {
-            command.complete(&machine, &mut clock)?;
+            command.complete(&machine, &mut clock, recorder)?;
         }
         Ok(machine)
     }
 }
 
+/// Returns a hash of all stamps, followed by the encoded inputs.
+fn manifest(archive: &File, stamps: &[(Input, Stamp)]) -> io::Result<Vec<u8>> {
+    let seal = hash((Stamp::of_file(&archive.metadata()?), stamps));
+    let mut manifest = seal.to_le_bytes().to_vec();
+    stamps.iter().for_each(|(input, _)| manifest.extend(input.encode()));
+    Ok(manifest)
+}
+
+/// Opens an archive, unless it, its manifest or one of its inputs is missing or has changed.
+#[expect(clippy::disallowed_methods, reason = "the age of an archive decides no result")]
+fn open_unchanged(path: &Path) -> Option<File> {
+    let archive = File::open(path).ok()?;
+    let mut file = File::open(path.with_extension(MANIFEST_EXTENSION)).ok()?;
+    let mut stored = Vec::new();
+    file.read_to_end(&mut stored).ok()?;
+    let stamps = Vec::from_iter(inputs::parse(stored.get(size_of::<u64>()..)?).map(|input| {
+        let stamp = input.stamp();
+        (input, stamp)
+    }));
+    if manifest(&archive, &stamps).ok()? != stored {
+        return None;
+    }
+    // The time only decides which archive is evicted first. No run sees it.
+    _ = file.set_modified(SystemTime::now());
+    Some(archive)
+}
+
 impl Invocation {
     /// Runs a command in virtual time, without a simulation.
-    fn complete(&self, machine: &Machine, clock: &mut Clock) -> io::Result<()> {
+    fn complete(
+        &self,
+        machine: &Machine,
+        clock: &mut Clock,
+        recorder: &Recorder,
+    ) -> io::Result<()> {
         let executable = Executable::find(self)?;
         let root = executable.new_root(machine, "127.0.0.1 localhost\n")?;
         let mut launch = executable.launch(machine, Arc::new(root), "localhost")?;
-        launch.offline();
+        launch.offline().record_inputs(recorder.clone());
         let mut child = launch.spawn().map_err(io::Error::other)?;
         let end = clock.elapsed + TIME_LIMIT;
         let mut lines = Vec::new();
@@ -170,15 +203,20 @@ fn evict(cache: &Path, limits: &Limits) -> io::Result<()> {
     for entry in fs::read_dir(cache)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == ARCHIVE_EXTENSION) {
-            let found = path.metadata()?;
-            archives.push((found.modified()?, found.len(), path));
+            // An archive without a manifest counts as the oldest.
+            let manifest = path.with_extension(MANIFEST_EXTENSION).metadata();
+            let used = manifest.and_then(|found| found.modified()).ok();
+            archives.push((used, path.metadata()?.len(), path));
         }
     }
     archives.sort();
     let mut bytes = 0;
-    for (newer, (_, size, path)) in archives.into_iter().rev().enumerate() {
+    for (newer, (used, size, path)) in archives.into_iter().rev().enumerate() {
         bytes += size;
         if newer + 1 >= limits.archives || bytes > limits.bytes {
+            if used.is_some() {
+                fs::remove_file(path.with_extension(MANIFEST_EXTENSION))?;
+            }
             fs::remove_file(path)?;
         }
     }
@@ -189,21 +227,25 @@ fn evict(cache: &Path, limits: &Limits) -> io::Result<()> {
 fn eviction_keeps_the_recently_used_archives_and_foreign_files() -> io::Result<()> {
     let remaining = |limits| -> io::Result<String> {
         let cache = tempfile::tempdir()?;
-        for (seconds, name) in
-            (0..).zip(["notes.txt", "c.anatomy-disk", "a.anatomy-disk", "b.anatomy-disk"])
-        {
-            let file = File::create(cache.path().join(name))?;
-            file.set_len(10)?;
-            file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))?;
+        fs::write(cache.path().join("notes.txt"), "")?;
+        for (seconds, name) in (0..).zip(["c", "a", "b"]) {
+            let path = cache.path().join(name);
+            File::create(path.with_extension(ARCHIVE_EXTENSION))?.set_len(10)?;
+            let manifest = File::create(path.with_extension(MANIFEST_EXTENSION))?;
+            manifest.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))?;
         }
         evict(cache.path(), &limits)?;
         let mut names =
             Vec::from_iter(fs::read_dir(&cache)?.flatten().map(|entry| entry.file_name()));
         names.sort();
-        Ok(names.join(" ".as_ref()).to_string_lossy().replace(".anatomy-disk", ""))
+        Ok(names
+            .join(" ".as_ref())
+            .to_string_lossy()
+            .replace(".anatomy-disk", "")
+            .replace(".anatomy-inputs", "'"))
     };
-    assert_eq!(remaining(Limits { archives: 4, bytes: 30 })?, "a b c notes.txt");
-    assert_eq!(remaining(Limits { archives: 3, bytes: 30 })?, "a b notes.txt");
-    assert_eq!(remaining(Limits { archives: 4, bytes: 19 })?, "b notes.txt");
+    assert_eq!(remaining(Limits { archives: 4, bytes: 30 })?, "a a' b b' c c' notes.txt");
+    assert_eq!(remaining(Limits { archives: 3, bytes: 30 })?, "a a' b b' notes.txt");
+    assert_eq!(remaining(Limits { archives: 4, bytes: 19 })?, "b b' notes.txt");
     Ok(())
 }

@@ -124,8 +124,8 @@ impl Program {
 
     /// Adds a command that fills the disk, such as `initdb`. It has no network and meets no fault.
     ///
-    /// The result is cached in `target`, or in `ANATOMY_DISKS`, until a command, its executable or a
-    /// [`file`](Self::file) changes. So pass all other input through `file`.
+    /// The result is cached in `target`, or in `ANATOMY_DISKS`, until a command, a
+    /// [`file`](Self::file), or a file of this machine that a command has read changes.
     pub fn prepare(mut self, command: impl Into<Program>) -> Self {
         let Program { command, content, problem, .. } = command.into();
         self.content.files.extend(content.files);

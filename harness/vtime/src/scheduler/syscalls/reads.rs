@@ -7,7 +7,7 @@ use crate::{executions, inputs};
 impl Scheduler {
     /// Records the file that a call is about to read or to describe.
     pub(super) fn note_input(&self, index: usize, call: Call, arguments: [u64; 6]) {
-        if !inputs::is_recording() {
+        if !inputs::is_recording(&self.settings.shared) {
             return;
         }
         let [first, second, third, ..] = arguments;
@@ -30,7 +30,7 @@ impl Scheduler {
 
     /// Records the binary or the script that a thread has just begun, and the interpreter of a script.
     pub(in crate::scheduler) fn note_executable(&self, index: usize) {
-        if !inputs::is_recording() {
+        if !inputs::is_recording(&self.settings.shared) {
             return;
         }
         let task = &self.threads[index].task;
