@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
@@ -65,7 +66,7 @@ impl Invocation {
         self.variables.contains_key(OsStr::new(variable))
     }
 
-    /// Returns the absolute path of the executable on this machine.
+    /// Returns the [resolved](resolve) path of the executable on this machine.
     pub fn find(&self) -> io::Result<PathBuf> {
         let name = Path::new(&self.words[0]);
         let own = self.variables.get(OsStr::new("PATH")).cloned();
@@ -76,7 +77,7 @@ impl Invocation {
                     if is_path { "is not an executable file" } else { "is not on the PATH" };
                 io::Error::other(format!("{} {problem}", name.display()))
             })?;
-        std::path::absolute(found)
+        resolve(&found)
     }
 
     /// The length of a variable can change a run, so the test's own `PATH` would keep a seed from repeating.
@@ -87,11 +88,46 @@ impl Invocation {
     }
 }
 
+/// Follows the links to an executable, because the length of its path can change a run.
+///
+/// The name stays, since a multi-call binary such as `redis-server` acts on it.
+fn resolve(executable: &Path) -> io::Result<PathBuf> {
+    let executable = std::path::absolute(executable)?;
+    let (directory, name) =
+        executable.parent().zip(executable.file_name()).expect("an executable is a file");
+    let directory = directory.canonicalize()?;
+    let path = directory.join(name);
+    match path.read_link() {
+        Ok(target) if target.file_name() == Some(name) && !needs_its_directory(&path) => {
+            resolve(&directory.join(target))
+        }
+        _ => Ok(path),
+    }
+}
+
+/// Returns whether a link would behave differently from its target: it is the Python of a virtual
+/// environment, or a script whose interpreter is beside the link, as under nvm.
+fn needs_its_directory(link: &Path) -> bool {
+    /// Linux reads no more of a line `#!`.
+    const LINE_MAX: u64 = 256;
+    let mut start = Vec::new();
+    // A binary can be executable without being readable.
+    _ = File::open(link).and_then(|file| file.take(LINE_MAX).read_to_end(&mut start));
+    let start = String::from_utf8_lossy(&start);
+    let words = start.strip_prefix("#!").and_then(|line| line.lines().next()?.split_once("/env "));
+    let interpreter =
+        words.and_then(|(_, words)| words.split_whitespace().find(|word| !word.starts_with('-')));
+    let mut neighbours = ["pyvenv.cfg", "../pyvenv.cfg"].into_iter().chain(interpreter);
+    neighbours.any(|name| link.with_file_name(name).exists())
+}
+
 /// A command whose executable has been found.
 pub(super) struct Executable<'a> {
     command: &'a Invocation,
     /// Its path in the container.
     path: PathBuf,
+    /// Its working directory in the container.
+    directory: PathBuf,
     /// The paths of this machine that the container has to show.
     needed: Vec<PathBuf>,
 }
@@ -108,10 +144,17 @@ impl<'a> Executable<'a> {
             needed.extend([path.canonicalize()?, path.clone()]);
             path
         };
-        let directory =
-            command.directory.as_ref().filter(|path| path.is_absolute() && path.exists());
-        needed.extend(directory.cloned());
-        Ok(Executable { command, path, needed })
+        let directory = match &command.directory {
+            Some(given) if given.is_absolute() && given.exists() => {
+                // The disk hides a link of this machine with the same path.
+                let is_on_disk = given.starts_with(Disk::PATH);
+                let directory = if is_on_disk { given.clone() } else { given.canonicalize()? };
+                needed.push(directory.clone());
+                directory
+            }
+            given => Path::new(Disk::PATH).join(given.clone().unwrap_or_default()),
+        };
+        Ok(Executable { command, path, directory, needed })
     }
 
     pub fn is_in(&self, root: &Root) -> bool {
@@ -134,13 +177,17 @@ impl<'a> Executable<'a> {
     }
 
     pub fn launch(&self, machine: &Machine, root: Arc<Root>, hostname: &str) -> io::Result<Launch> {
-        let Executable { command, path, .. } = self;
-        let directory = Path::new(Disk::PATH).join(command.directory.clone().unwrap_or_default());
-        if !root.find(&directory).is_some_and(|place| place.is_dir()) {
+        let Executable { command, path, directory, .. } = self;
+        if !root.find(directory).is_some_and(|place| place.is_dir()) {
             let message = format!("its working directory {} does not exist", directory.display());
             return Err(io::Error::other(message));
         }
-        let mut launch = machine.launch(&command.words, hostname).map_err(io::Error::other)?;
+        let mut words = command.words.clone();
+        if Path::new(&words[0]).components().count() > 1 {
+            // Programs find their own files from this word, and the given path can be hidden.
+            words[0] = path.into();
+        }
+        let mut launch = machine.launch(words, hostname).map_err(io::Error::other)?;
         launch
             .env("PATH", command.search_path(path))
             .env("HOSTNAME", hostname)
