@@ -1,16 +1,13 @@
-//! Of any SQL migration, a beginning runs, and it has no further part that undoes it.
+//! Of any dbmate migration, an unchanged part runs, and it ends where the part that undoes it starts.
 
 #![no_main]
 
-#[allow(dead_code, reason = "the target needs only the parsers")]
-#[path = "../../../harness/cluster/src/servers/programs/migrations.rs"]
-mod migrations;
-
-use migrations::{Script, version};
+#[path = "../../../harness/cluster/src/servers/programs/migrations/dbmate.rs"]
+mod dbmate;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    assert!(version(text).len() <= text.len());
-    let script = Script::migration(String::new(), text);
-    assert!(text.trim_start_matches('\u{feff}').starts_with(&script.text));
-    assert_eq!(Script::migration(String::new(), &script.text), script);
+    let Ok(section) = dbmate::section(text) else { return };
+    assert!(text.contains(&format!("{}--", section.sql)));
+    // A marker inside the section would now be a second one.
+    assert_eq!(dbmate::section(&format!("{}-- migrate:down", section.sql)), Ok(section));
 });

@@ -125,17 +125,17 @@ fn needs_its_directory(link: &Path) -> bool {
 pub(super) struct Executable<'a> {
     command: &'a Invocation,
     /// Its path in the container.
-    path: PathBuf,
+    pub path: PathBuf,
     /// Its working directory in the container.
-    directory: PathBuf,
+    pub directory: PathBuf,
     /// The paths of this machine that the container has to show.
-    needed: Vec<PathBuf>,
+    pub needed: Vec<PathBuf>,
 }
 
 impl<'a> Executable<'a> {
     pub fn find(command: &'a Invocation) -> io::Result<Self> {
         let given = PathBuf::from(&command.words[0]);
-        let mut needed = Vec::new();
+        let mut needed = command.needed.clone();
         let path = if given.starts_with(Disk::PATH) && !given.exists() {
             // It is a script from `Program::file`.
             given

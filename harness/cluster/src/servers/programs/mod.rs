@@ -4,6 +4,7 @@
 //! special case for it.
 //!
 //! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
+//! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
 //! * `driver` executes a program once, and `supervisor` handles its output, signals and `start`.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
 //! * `container` and `prepared` work outside the run: they start processes, and cache prepared disks.
@@ -19,6 +20,7 @@ mod names;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod pod;
 mod postgres;
+mod postgres_setup;
 mod prepared;
 mod program;
 mod redis;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::container::test_path;
-use super::migrations::{self, Script};
+use super::postgres_setup::{self, Setup, Step};
 use super::{Program, percent_encode};
 
 const NOT_INSTALLED: &str = "PostgreSQL is not installed; install the Debian package `postgresql`, \
@@ -28,35 +28,10 @@ const INITDB: [&str; 7] = [
 const DEFAULTS: [(&str, &str); 3] =
     [("listen_addresses", "0.0.0.0"), ("shared_buffers", "16MB"), ("unix_socket_directories", "")];
 
-/// Configures the new cluster, and runs the scripts. The arguments are the user, the database, and
-/// then one of psql's flags and a file for each script.
-const SETUP: &str = r#"
-set -e
-export PGHOST=/tmp PGPORT=5432 PGUSER="$1" PGDATA=postgres
-database=$2
-shift 2
-printf 'host %s all all trust\n' all replication >> postgres/pg_hba.conf
-# Otherwise crash recovery syncs each file on its own. The setting exists since version 14.
-if grep -q recovery_init_sync_method postgres/postgresql.conf; then
-    echo 'recovery_init_sync_method = syncfs' >> postgres/postgresql.conf
-fi
-echo "include '/data/postgres.conf'" >> postgres/postgresql.conf
-if ! pg_ctl start -s -l /tmp/log -o '-p 5432 -k /tmp -h "" -c fsync=off'; then
-    cat /tmp/log
-    exit 1
-fi
-if [ "$database" != postgres ]; then createdb -- "$database"; fi
-while [ $# -gt 0 ]; do
-    PGDATABASE=$database psql -X -q -o /dev/null -v ON_ERROR_STOP=1 "$1" -f "$2"
-    shift 2
-done
-pg_ctl stop -s
-"#;
-
 /// The installed PostgreSQL server, for [`Sim::program`](crate::Sim::program).
 ///
-/// `initdb` and the SQL run once, and every run starts from a copy of the result. The server keeps
-/// its real durability, and accepts any password. Its data is in `/data/postgres`.
+/// `initdb`, the SQL and the migrations run once, and every run starts from a copy of the result.
+/// The server keeps its real durability, and accepts any password. Its data is in `/data/postgres`.
 ///
 /// The server is the one whose `initdb` is on the `PATH`, or else the newest of Debian's.
 ///
@@ -71,13 +46,7 @@ pub struct Postgres {
     user: String,
     database: String,
     settings: BTreeMap<String, String>,
-    sources: Vec<Source>,
-}
-
-#[derive(Clone, Debug)]
-enum Source {
-    Sql(String),
-    Migrations(PathBuf),
+    steps: Vec<Step>,
 }
 
 impl Default for Postgres {
@@ -86,7 +55,7 @@ impl Default for Postgres {
             user: "postgres".to_owned(),
             database: "postgres".to_owned(),
             settings: DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            sources: Vec::new(),
+            steps: Vec::new(),
         }
     }
 }
@@ -122,23 +91,45 @@ impl Postgres {
 
     /// Adds a script that `psql` runs before the first start. An error fails the test.
     pub fn sql(mut self, sql: impl Into<String>) -> Self {
-        self.sources.push(Source::Sql(sql.into()));
+        self.steps.push(Step::Sql(sql.into()));
         self
     }
 
-    /// Adds the migrations in a directory, in the order of their versions. A relative path starts at
-    /// your package.
+    /// Adds the migrations in a directory. A relative path starts at your package.
     ///
-    /// It reads the layouts of sqlx, Diesel, refinery, Flyway, Prisma, dbmate and goose. It does not
-    /// fill their tables of applied migrations, so leave it out if your service migrates at its start.
+    /// It applies what sqlx, golang-migrate, Diesel, refinery, Flyway, Prisma or dbmate would with
+    /// default settings, but does not fill their tables of applied migrations. If it cannot be sure
+    /// of the result, the test fails; use [`prepare`](Self::prepare) then.
     pub fn migrations(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.sources.push(Source::Migrations(directory.into()));
+        self.steps.push(Step::Migrations(directory.into()));
+        self
+    }
+
+    /// Adds a command that runs against the server before the first start, such as your migration
+    /// tool. It runs in order with [`sql`](Self::sql) and [`migrations`](Self::migrations), and its
+    /// result is cached like that of [`Program::prepare`].
+    ///
+    /// It gets `DATABASE_URL`, `PGHOST`, `PGPORT`, `PGUSER`, `PGDATABASE` and `PGSSLMODE`, unless it
+    /// sets them itself.
+    ///
+    /// ```
+    /// use anatomy_cluster::{Postgres, Program};
+    ///
+    /// let migrate = Program::new("sqlx").args(["migrate", "run"]);
+    /// let postgres = Postgres::new().prepare(migrate.current_dir(env!("CARGO_MANIFEST_DIR")));
+    /// ```
+    pub fn prepare(mut self, command: impl Into<Program>) -> Self {
+        self.steps.push(Step::Command(Box::new(command.into())));
         self
     }
 
     /// Returns the URL of the database when the server runs on `host`.
     pub fn url(&self, host: &str) -> String {
         let port = self.settings.get("port").map_or(DEFAULT_PORT, String::as_str);
+        self.url_at(host, port)
+    }
+
+    fn url_at(&self, host: &str, port: &str) -> String {
         let [user, database] = [&self.user, &self.database].map(|name| percent_encode(name));
         format!("postgres://{user}@{host}:{port}/{database}")
     }
@@ -146,19 +137,18 @@ impl Postgres {
     fn program(&self) -> Result<Program, String> {
         let binaries = find_binaries().ok_or(NOT_INSTALLED)?;
         let initdb = Program::new(binaries.join("initdb")).args(INITDB).args(["-U", &self.user]);
-        let path = initdb.command.search_path(&binaries.join("initdb"));
-        let mut setup = Program::new("/bin/sh").named("psql").env("PATH", path);
-        setup = setup.args(["-c", SETUP, "setup", &self.user, &self.database]);
-        for (index, script) in self.scripts()?.into_iter().enumerate() {
-            let file = format!("sql/{}/{}", index + 1, script.name);
-            let flag = if script.is_transaction { "--single-transaction" } else { "--quiet" };
-            setup = setup.args([flag, &file]).file(file, script.text);
-        }
+        let setup = Setup {
+            binaries: &binaries,
+            user: &self.user,
+            database: &self.database,
+            url: self.url_at(postgres_setup::HOST, DEFAULT_PORT),
+            configuration: self.configuration(postgres_setup::uses_setting),
+        };
         let server = Program::new(binaries.join("postgres"))
             .args(["-D", "/data/postgres"])
-            .file("postgres.conf", self.configuration())
+            .file("postgres.conf", self.configuration(|_| true))
             .prepare(initdb.env("TZ", "UTC"))
-            .prepare(setup);
+            .prepare(setup.program(&self.steps)?);
         Ok(Program {
             // The server does not start after a kill between the creation of this file and its first write.
             stale_files: vec!["postgres/postmaster.pid".into()],
@@ -169,39 +159,25 @@ impl Postgres {
         })
     }
 
-    fn scripts(&self) -> Result<Vec<Script>, String> {
-        let mut scripts = Vec::new();
-        for source in &self.sources {
-            match source {
-                Source::Sql(text) => {
-                    scripts.push(Script {
-                        name: "script.sql".to_owned(),
-                        text: text.clone(),
-                        is_transaction: false,
-                    });
-                }
-                Source::Migrations(directory) => scripts.extend(migrations::read(directory)?),
-            }
-        }
-        Ok(scripts)
-    }
-
-    fn configuration(&self) -> String {
+    fn configuration(&self, is_included: fn(&str) -> bool) -> String {
         let quote =
             |value: &str| value.replace('\\', r"\\").replace('\'', "''").replace('\n', r"\n");
-        self.settings.iter().map(|(name, value)| format!("{name} = '{}'\n", quote(value))).collect()
+        let settings = self.settings.iter().filter(|(name, _)| is_included(name));
+        settings.map(|(name, value)| format!("{name} = '{}'\n", quote(value))).collect()
     }
 }
 
+/// Returns the directory of the installation itself, whichever links lead to it.
 fn find_binaries() -> Option<PathBuf> {
     let entries = Path::new(DEBIAN_DIRECTORY).read_dir().into_iter().flatten().flatten();
     let mut versions = Vec::from_iter(entries);
-    versions.sort_by_cached_key(|entry| migrations::version(&entry.file_name().to_string_lossy()));
+    versions.sort_by_cached_key(|entry| {
+        entry.file_name().to_string_lossy().split('.').next()?.parse::<u32>().ok()
+    });
     let debian = versions.iter().rev().map(|entry| entry.path().join("bin"));
-    test_path().into_iter().chain(debian).find(|directory| {
-        ["initdb", "postgres"]
-            .iter()
-            .all(|name| which::which_in(name, Some(directory), ".").is_ok())
+    test_path().into_iter().chain(debian).find_map(|directory| {
+        let find = |name| Program::new(Path::new(".").join(&directory).join(name)).command.find();
+        find("postgres").and(find("initdb")).ok()?.parent().map(Into::into)
     })
 }
 

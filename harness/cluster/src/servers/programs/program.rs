@@ -42,6 +42,8 @@ pub(super) struct Invocation {
     pub words: Vec<OsString>,
     pub variables: BTreeMap<OsString, OsString>,
     pub directory: Option<PathBuf>,
+    /// The paths of this machine that its child processes need, even if they are in `/tmp`.
+    pub needed: Vec<PathBuf>,
 }
 
 /// What a program adds to its disk before its first start.
@@ -60,6 +62,7 @@ impl Program {
             words: vec![program.as_ref().to_owned()],
             variables: BTreeMap::new(),
             directory: None,
+            needed: Vec::new(),
         };
         Program {
             command,

@@ -1,0 +1,54 @@
+//! Reads a directory of SQL migrations as its tool would, or refuses it.
+//!
+//! It first recognises the tool from the files, and then follows only that tool's default rules.
+//! A file that might be a migration is never skipped on a guess. Where tools share a layout, only
+//! what they treat alike is accepted, or what the server rejects under the stricter tool's rules.
+
+mod dbmate;
+mod directory;
+#[cfg(test)]
+mod tests;
+mod tools;
+
+use std::path::Path;
+
+use directory::{Directory, Refusal};
+use tools::Tool;
+
+/// Ends every refusal.
+pub const REMEDY: &str = "run your migration command with `Postgres::prepare` instead";
+
+/// What a tool sends for one file.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Migration {
+    /// Its path in the directory.
+    pub file: String,
+    /// Each is one simple query, which can contain many statements.
+    pub queries: Vec<String>,
+}
+
+/// Returns the migrations in the order in which they run, all on one connection.
+pub fn read(path: &Path) -> Result<Vec<Migration>, String> {
+    let read = Directory::list(path).and_then(|directory| match Tool::recognise(&directory)? {
+        Some(tool) => tool.migrations(&directory),
+        None => Ok(Vec::new()),
+    });
+    match read {
+        Ok(migrations) if migrations.is_empty() => Err(format!(
+            "{} has no migrations of sqlx, golang-migrate, Diesel, refinery, Flyway, Prisma or \
+             dbmate; {REMEDY}",
+            path.display()
+        )),
+        Ok(migrations) => Ok(migrations),
+        Err(Refusal::Unreadable(message)) => Err(message),
+        Err(Refusal::Unsure { file, cause }) => {
+            Err(format!("cannot apply {}: {cause}; {REMEDY}", path.join(file).display()))
+        }
+    }
+}
+
+/// Returns the queries that run SQL in a transaction, or without one.
+fn queries(sql: &str, is_transaction: bool) -> Vec<String> {
+    let queries = if is_transaction { &["begin", sql, "commit"][..] } else { &[sql] };
+    queries.iter().map(ToString::to_string).collect()
+}
