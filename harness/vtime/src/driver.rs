@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::error::Error;
 use crate::event::Event;
 use crate::exit::Exit;
+use crate::incident::Incident;
 use crate::launch::Launch;
 use crate::scheduler::Preview;
 
@@ -35,6 +36,9 @@ pub trait Host: Send {
 
     /// Takes the unchanged output, with [`Launch::keep_output`].
     fn take_bytes(&mut self, _bytes: &[u8]) {}
+
+    /// Takes an incident of a [watched](Launch::watch) program, after the lines of the same moment.
+    fn notice(&mut self, _incident: Incident) {}
 
     /// Takes the reason why another run with the same seed can differ. It is a sentence without its subject.
     fn doubt(&mut self, reason: &str);
@@ -91,6 +95,8 @@ impl Child {
                 host.take(event).await;
             }
             host.take_bytes(&rest.output);
+            let incidents = self.scheduler.take_incidents().into_iter();
+            incidents.chain(self.output.take_incidents()).for_each(|it| host.notice(it));
             if is_interrupted() {
                 // The next poll comes when the process resumes, if it ever does.
                 yield_now().await;

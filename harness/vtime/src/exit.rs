@@ -20,6 +20,14 @@ pub enum Exit {
     Signal(i32),
 }
 
+impl Exit {
+    /// Returns whether it is one of the signals with which the processor ends a program.
+    pub fn is_crash(self) -> bool {
+        use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP};
+        matches!(self, Exit::Signal(SIGSEGV | SIGBUS | SIGILL | SIGFPE | SIGTRAP))
+    }
+}
+
 impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

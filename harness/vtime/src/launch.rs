@@ -71,6 +71,7 @@ pub struct Launch {
     permission_hint: Option<&'static str>,
     is_shuffled: bool,
     counts_readings: bool,
+    is_watched: bool,
     disk: Option<Disk>,
     points: Points,
     recorder: Option<Recorder>,
@@ -118,6 +119,7 @@ impl Launch {
             permission_hint: None,
             is_shuffled: false,
             counts_readings: false,
+            is_watched: false,
             disk: None,
             points: Points::default(),
         };
@@ -244,6 +246,13 @@ impl Launch {
     /// passes. client-go names an Event by its nanosecond.
     pub fn count_readings(&mut self) -> &mut Self {
         self.counts_readings = true;
+        self
+    }
+
+    /// Reports its [`Incident`](crate::Incident)s, keeps far more of its output, and gives its files device and inode
+    /// numbers that do not depend on the machine.
+    pub fn watch(&mut self) -> &mut Self {
+        self.is_watched = true;
         self
     }
 
@@ -441,12 +450,14 @@ impl Launch {
             journal,
             is_shuffled: self.is_shuffled,
             counts_readings: self.counts_readings,
+            is_watched: self.is_watched,
             disk: self.disk,
             points: self.points,
         };
         let root = life.pidfd.try_clone().to("watch the program")?;
         let scheduler = Scheduler::new(listener, pid, root, settings)?;
-        let output = Output::new(output, self.keeps_output, self.label, forwarding);
+        let limits = if self.is_watched { output::GENEROUS } else { output::USUAL };
+        let output = Output::new(output, limits, self.keeps_output, self.label, forwarding);
         let buffer = vec![0; BUFFER_SIZE];
         Ok(Child { scheduler, life, loopback, output, buffer, lingers: false })
     }

@@ -8,14 +8,22 @@ use std::os::fd::OwnedFd;
 
 use harness_env::Identity;
 
+use crate::incident::Incident;
 use crate::transcript::Transcript;
 
-/// The length in bytes at which a line is cut.
-const LINE_MAX: usize = 4096;
-/// The most lines of one moment. Earlier ones are replaced by their count.
-const LINES_MAX: usize = 10_000;
-/// The same for the bytes, if they are kept. It is more than the log of a container holds.
-const BYTES_MAX: usize = 16 << 20;
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    /// The length in bytes at which a line is cut.
+    line: usize,
+    /// The most lines of one moment. Earlier ones are replaced by their count.
+    lines: usize,
+    /// The same for the bytes, if they are kept.
+    bytes: usize,
+}
+
+/// These bytes are more than the log of a container holds.
+pub(crate) const USUAL: Limits = Limits { line: 4096, lines: 10_000, bytes: 16 << 20 };
+pub(crate) const GENEROUS: Limits = Limits { line: 1 << 20, lines: 200_000, bytes: 1 << 30 };
 
 /// One of a program's output streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +75,9 @@ pub(crate) struct Output {
     open: Vec<u8>,
     lines: VecDeque<String>,
     omitted_lines: usize,
+    limits: Limits,
+    has_lost_lines: bool,
+    has_lost_bytes: bool,
     bytes: Option<VecDeque<u8>>,
     label: Option<String>,
     transcript: Option<Transcript>,
@@ -77,6 +88,7 @@ impl Output {
     /// `pipe` must not block.
     pub fn new(
         pipe: OwnedFd,
+        limits: Limits,
         keeps_bytes: bool,
         label: Option<String>,
         forwarding: Option<Forwarding>,
@@ -87,6 +99,9 @@ impl Output {
             open: Vec::new(),
             lines: VecDeque::new(),
             omitted_lines: 0,
+            limits,
+            has_lost_lines: false,
+            has_lost_bytes: false,
             bytes,
             label,
             transcript: None,
@@ -112,10 +127,13 @@ impl Output {
         }
         if let Some(bytes) = &mut self.bytes {
             bytes.extend(&buffer[..length]);
-            bytes.drain(..bytes.len().saturating_sub(BYTES_MAX));
+            self.has_lost_bytes |= bytes.len() > self.limits.bytes;
+            bytes.drain(..bytes.len().saturating_sub(self.limits.bytes));
         }
         for piece in buffer[..length].split_inclusive(|byte| *byte == b'\n') {
-            self.open.extend(piece.iter().take(LINE_MAX - self.open.len()));
+            let room = self.limits.line - self.open.len();
+            self.has_lost_lines |= piece.len() > room;
+            self.open.extend(piece.iter().take(room));
             if piece.ends_with(b"\n") {
                 self.end_line();
             }
@@ -133,13 +151,21 @@ impl Output {
         if self.open.is_empty() {
             return;
         }
-        if self.lines.len() == LINES_MAX {
+        if self.lines.len() == self.limits.lines {
+            self.has_lost_lines = true;
             self.lines.pop_front();
             self.omitted_lines += 1;
         }
         let line = String::from_utf8_lossy(&self.open);
         self.lines.push_back(line.trim_end_matches(['\n', '\r']).to_owned());
         self.open.clear();
+    }
+
+    /// Returns what it has lost since the last call.
+    pub fn take_incidents(&mut self) -> impl Iterator<Item = Incident> + use<> {
+        let lines = std::mem::take(&mut self.has_lost_lines).then_some(Incident::LostLines);
+        let bytes = std::mem::take(&mut self.has_lost_bytes).then_some(Incident::LostBytes);
+        lines.into_iter().chain(bytes)
     }
 
     /// Returns the bytes since the last call, if they are kept.

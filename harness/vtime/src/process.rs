@@ -20,11 +20,14 @@ use crate::go::{Counter, Sites};
 use crate::kernel::PointEntry;
 use crate::libraries;
 use crate::random::Stream;
+use crate::rust;
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
 /// `PIDFD_THREAD`, from Linux 6.9 on.
 const OF_THREAD: PidfdFlags = PidfdFlags::from_bits_retain(libc::O_EXCL as u32);
+/// The instruction `int3`.
+const BREAKPOINT: u8 = 0xcc;
 const SHORT_PATH: usize = 128;
 /// The number that a user or a group has in a namespace that lacks it.
 const OVERFLOW_ID: u32 = 65_534;
@@ -64,6 +67,8 @@ pub(crate) struct Image {
     counter: Option<(u64, u64)>,
     /// In a Go program, its points and the address of its entry point.
     sites: Option<(Arc<Sites>, u64)>,
+    /// In a Rust program, the address of the breakpoint for panics, and the byte that it has replaced.
+    breakpoint: Option<(u64, u8)>,
 }
 
 impl Process {
@@ -154,6 +159,21 @@ impl Process {
         self.write_words(slot, [counting, self.image.readings]).ok()?;
         self.image.sites = Some((sites, entry));
         Some(())
+    }
+
+    /// Makes a Rust program stop with `SIGTRAP` when it panics.
+    pub fn break_at_panics(&mut self) -> Option<()> {
+        let offset = rust::find_panic(&File::open(format!("/proc/{}/exe", self.pid)).ok()?)?;
+        let (address, mut byte) = (self.auxiliary(libc::AT_ENTRY)?.wrapping_add(offset), [0]);
+        self.read(address, &mut byte).and_then(|()| self.write(address, &[BREAKPOINT])).ok()?;
+        self.image.breakpoint = Some((address, byte[0]));
+        Some(())
+    }
+
+    /// Returns whether that breakpoint was at this address.
+    pub fn remove_breakpoint(&self, address: u64) -> bool {
+        let breakpoint = self.image.breakpoint.filter(|(own, _)| *own == address);
+        breakpoint.is_some_and(|(_, byte)| self.write(address, &[byte]).is_ok())
     }
 
     /// Decides whether its points make their call.
@@ -310,8 +330,9 @@ impl Process {
         read(&format!("/proc/{}/{name}", self.pid)).unwrap_or_default()
     }
 
-    /// Returns its CPU time, with that of the children that it has waited for.
-    pub fn cpu_time(&self) -> Duration {
-        ticks(fields(&self.file("stat"), 14..=17))
+    /// Returns its CPU time in its own code and in the kernel, with that of the children that it has waited for.
+    pub fn cpu_time(&self) -> [Duration; 2] {
+        let stat = self.file("stat");
+        [14, 15].map(|own| ticks(fields(&stat, own..=own) + fields(&stat, own + 2..=own + 2)))
     }
 }

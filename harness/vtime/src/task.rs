@@ -95,6 +95,12 @@ impl Task {
         (ticks(fields(&stat, 14..=15)), fields(&stat, 10..=10) + fields(&stat, 12..=12))
     }
 
+    /// Returns whether it has begun to exit, or is gone.
+    pub fn is_exiting(&self) -> bool {
+        let is_set = |stat: String| fields(&stat, 9..=9) & libc::PF_EXITING as u64 != 0;
+        self.read("stat").map_or(true, is_set)
+    }
+
     /// Returns a path that is relative to the descriptor of a folder, as the thread would name it from its root.
     pub fn absolute(&self, folder: i32, path: &Path) -> Option<PathBuf> {
         let base = match folder {

@@ -13,8 +13,15 @@ const BYTES_MAX: usize = 256 << 20;
 const IP_HEADER_SIZE: usize = 20;
 const TTL: u8 = 64;
 
-/// A packet and the virtual time at which it was sent.
-pub type Captured = (Duration, Vec<u8>);
+/// A packet that a machine has sent.
+pub struct Captured {
+    /// The virtual time.
+    pub at: Duration,
+    /// Its IP header and all that follows.
+    pub bytes: Vec<u8>,
+    /// What a fault has done to it, or that the capture ends with it.
+    pub remark: Option<&'static str>,
+}
 
 thread_local! {
     /// The bytes that may still be recorded. Zero if nothing is captured.
@@ -79,7 +86,15 @@ fn record(
     bytes[10..12].copy_from_slice(&sum);
     bytes.extend(transport);
     ROOM.set(ROOM.get().saturating_sub(bytes.len()));
-    PACKETS.with_borrow_mut(|packets| packets.push((at, bytes)));
+    let remark = (ROOM.get() == 0).then_some("the capture has reached 256 MiB, and ends here");
+    PACKETS.with_borrow_mut(|packets| packets.push(Captured { at, bytes, remark }));
+}
+
+/// Adds a remark to the packet that was just recorded.
+pub(crate) fn remark(text: &'static str) {
+    if ROOM.get() > 0 {
+        PACKETS.with_borrow_mut(|packets| packets.last_mut().map(|last| last.remark = Some(text)));
+    }
 }
 
 /// The Internet checksum (RFC 1071).

@@ -16,7 +16,7 @@ use turmoil_fs::shim::std::fs;
 
 use crate::model::ids::MachineId;
 use crate::state::current::{self, is_driving};
-use crate::state::io_events::{self, stop_if_interrupted};
+use crate::state::io_events::{self, Operation, stop_if_interrupted};
 use crate::state::with_state;
 
 /// The kinds of calls, which faults treat differently.
@@ -114,9 +114,25 @@ async fn call<T>(
     let entered = disk.enter();
     let result = f();
     drop(entered);
+    result
+}
+
+/// Executes a sync, and reports its start and its end.
+async fn sync(
+    machine: MachineId,
+    name: &Path,
+    f: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
     // The driver of a real program reports a sync itself, once the real files are durable.
-    if let Some(process) = current::process().filter(|_| kind == Call::Sync && !is_driving()) {
-        io_events::report_sync(process);
+    let process = current::process().filter(|_| !is_driving());
+    let report = |operation| {
+        process.inspect(|process| io_events::report_sync(*process, operation, || name.to_owned()));
+    };
+    stop_if_interrupted().await;
+    report(Operation::SyncStart);
+    let result = call(machine, Call::Sync, || Ok(f())).await?;
+    if process.is_some() {
+        report(Operation::Sync);
         stop_if_interrupted().await;
     }
     result
@@ -125,7 +141,7 @@ async fn call<T>(
 #[async_trait]
 impl Disk for SimDisk {
     async fn open(&self, path: &Path, how: Open) -> io::Result<Arc<dyn File>> {
-        let path = self.path(path);
+        let (name, path) = (path.to_owned(), self.path(path));
         let exists = how == Open::Existing
             || fits_on_full_disk(self.machine, || fs::metadata(&path).is_ok());
         let kind = if exists { Call::Read } else { Call::Grow };
@@ -141,7 +157,7 @@ impl Disk for SimDisk {
                 .open(&path)
         })
         .await?;
-        Ok(Arc::new(SimFile { machine: self.machine, file }))
+        Ok(Arc::new(SimFile { machine: self.machine, name, file }))
     }
 
     async fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -193,13 +209,14 @@ impl Disk for SimDisk {
     }
 
     async fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        let path = self.path(path);
-        call(self.machine, Call::Sync, || self.sync(&path)).await
+        sync(self.machine, path, || self.sync(&self.path(path))).await
     }
 }
 
 struct SimFile {
     machine: MachineId,
+    /// The path at which it was opened.
+    name: PathBuf,
     file: fs::File,
 }
 
@@ -217,7 +234,13 @@ impl File for SimFile {
     }
 
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        call(self.machine, Call::Grow, || self.file.write_all_at(bytes, offset)).await
+        // The driver of a real program asks with an empty write whether there is space.
+        let end = offset.saturating_add(bytes.len() as u64);
+        let overwrites = fits_on_full_disk(self.machine, || {
+            !bytes.is_empty() && self.file.metadata().is_ok_and(|file| end <= file.len())
+        });
+        let kind = if overwrites { Call::Read } else { Call::Grow };
+        call(self.machine, kind, || self.file.write_all_at(bytes, offset)).await
     }
 
     async fn set_len(&self, len: u64) -> io::Result<()> {
@@ -233,6 +256,6 @@ impl File for SimFile {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        call(self.machine, Call::Sync, || self.file.sync_all()).await
+        sync(self.machine, &self.name, || self.file.sync_all()).await
     }
 }

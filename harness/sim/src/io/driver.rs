@@ -218,7 +218,10 @@ fn route(state: &mut State, now: Instant, elapsed: Duration, packet: Packet) {
     };
     let (at, faults) = match delivery {
         Delivery::Arrives(at, faults) => (at, faults),
-        Delivery::Waits(fault) => (now, fault.into_iter().collect()),
+        Delivery::Waits(fault) => {
+            fault.inspect(|_| capture::remark("lost because of a fault"));
+            (now, fault.into_iter().collect())
+        }
     };
     faults.into_iter().for_each(|fault| state.count_effects(fault, 1));
     digest.set_times(elapsed, state.elapsed(at.max(now)));

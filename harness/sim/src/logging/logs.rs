@@ -18,7 +18,7 @@ use crate::model::record::Event;
 use crate::state::{current, with_state};
 
 const KEPT_EVENTS: usize = 1000;
-pub(crate) const RECENT_EVENTS: usize = 30;
+const RECENT_EVENTS: usize = 30;
 const VALUE_BYTES_MAX: usize = 4096;
 
 /// The crates that make up the simulated cluster. `RUST_LOG` selects them only by name, because
@@ -128,8 +128,11 @@ pub(crate) fn event_in(
 
 pub(crate) fn record(target: &str, level: &Level, fields: Fields) {
     let process = current::process();
-    // The destructors of a killed process still run here, but would not on a real machine.
-    if with_state(|state| state.process(process?).map(|it| it.is_alive())) == Some(Some(false)) {
+    // The destructors of a killed process still run here, but would not on a real machine. A driver passes on what
+    // its program has printed before the kill.
+    if !current::is_driving()
+        && with_state(|state| state.process(process?).map(|it| it.is_alive())) == Some(Some(false))
+    {
         return;
     }
     let Some(event) = event_in(process, level.as_str(), fields.message) else { return };
@@ -139,7 +142,11 @@ pub(crate) fn record(target: &str, level: &Level, fields: Fields) {
     }
     if is_kept(target, level) {
         LISTENERS.with_borrow(Vec::clone).iter().for_each(|listener| listener(&event));
-        event.fields.values_mut().chain([&mut event.message, &mut event.kind]).for_each(truncate);
+        // A real program's lines have a limit of their own.
+        if !current::is_driving() {
+            let texts = event.fields.values_mut().chain([&mut event.message, &mut event.kind]);
+            texts.for_each(truncate);
+        }
         KEPT.with_borrow_mut(|kept| {
             if kept.len() == CAPACITY.get() {
                 HAS_DROPPED.set(true);
@@ -156,13 +163,33 @@ fn truncate(text: &mut String) {
     }
 }
 
-pub(crate) fn last(count: usize) -> Vec<Event> {
-    KEPT.with_borrow(|kept| kept.iter().skip(kept.len().saturating_sub(count)).cloned().collect())
+pub(crate) fn all() -> Vec<Event> {
+    KEPT.with_borrow(|kept| kept.iter().cloned().collect())
+}
+
+/// Returns the most recent events. No process gets more than its share while another has older ones, so that a
+/// server's banner does not push out the user's error.
+pub(crate) fn recent() -> Vec<Event> {
+    KEPT.with_borrow(|kept| {
+        let mut counts = BTreeMap::<_, usize>::new();
+        let mut ranked = Vec::new();
+        for (age, event) in kept.iter().rev().take(RECENT_EVENTS * 10).enumerate() {
+            let count = counts.entry((&event.machine, &event.process)).or_default();
+            *count += 1;
+            ranked.push((*count, age, event));
+        }
+        ranked.sort_by_key(|(count, age, _)| (*count, *age));
+        ranked.truncate(RECENT_EVENTS);
+        ranked.sort_by_key(|(_, age, _)| std::cmp::Reverse(*age));
+        let mut events = Vec::from_iter(ranked.into_iter().map(|(.., event)| event.clone()));
+        events.iter_mut().for_each(|event| truncate(&mut event.message));
+        events
+    })
 }
 
 /// Prints the most recent events, after the director has panicked.
 pub(crate) fn print_recent() {
-    let events = last(RECENT_EVENTS);
+    let events = recent();
     if !events.is_empty() {
         eprintln!("last log lines:");
         events.iter().for_each(|event| eprintln!("{event}"));

@@ -47,6 +47,12 @@ pub(crate) fn list(process: ProcessId, variables: &[(String, String)]) {
     switch_to(running);
 }
 
+#[inline(always)]
+pub(super) fn is_first_entry(text: *const c_char) -> bool {
+    // SAFETY: `environ` is null or has an element. `set_var` is unsafe while another thread reads variables.
+    unsafe { !environ.is_null() && environ.read().cast_const() == text }
+}
+
 /// Must be called when another process starts to run.
 #[inline(always)]
 pub(super) fn switch_to(process: Option<ProcessId>) {

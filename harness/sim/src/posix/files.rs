@@ -1,28 +1,25 @@
-//! Makes real files behave as if a killed process were gone.
+//! Tells the director how real files are used, and makes them behave as if a killed process were gone.
 //!
 //! Its destructors still run here, and tokio keeps its spawned tasks until the run ends. So its
 //! changes to files are discarded, and its locks are released without closing its descriptors.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use super::Result;
 use super::ffi::{FileId, unlock};
+use super::{FileCall, Result, file_times, with_system};
 use crate::fabric::kernels;
-use crate::model::ids::{MachineId, ProcessId};
-use crate::state::{current, io_events, with_state};
+use crate::model::ids::ProcessId;
+use crate::state::current;
+use crate::state::io_events::{self, Operation};
 use crate::thread::handoff::on_run_thread;
-use crate::thread::role::{Role, is_inside, role};
+use crate::thread::role::{Role, is_inside, role, unsimulated};
 
 /// How the `tempfile` crate names its files and directories.
 const TEMPORARY_PREFIX: &[u8] = b".tmp";
-
-/// The age at which Linux writes changes back without a sync.
-const WRITEBACK: Duration = Duration::from_secs(30);
 
 struct OpenFile {
     process: ProcessId,
@@ -30,16 +27,11 @@ struct OpenFile {
     is_released: bool,
 }
 
-struct Change {
-    process: ProcessId,
-    at: Duration,
-}
-
 thread_local! {
     /// The file that was last opened under each descriptor. It may have been closed since.
     static OPENED: RefCell<BTreeMap<RawFd, OpenFile>> = const { RefCell::new(BTreeMap::new()) };
-    /// The last unsynced change of each machine's files, and of its names (`None`).
-    static UNSYNCED: RefCell<BTreeMap<(MachineId, Option<FileId>), Change>> = const { RefCell::new(BTreeMap::new()) };
+    /// The number of changes that async code has made in the current poll.
+    static CHANGES_IN_POLL: Cell<u32> = const { Cell::new(0) };
     static LEFT_BEHIND: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -82,35 +74,40 @@ pub(super) fn is_late_flush(fd: RawFd) -> bool {
         && OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(is_abandoned))
 }
 
-/// Lets the director inject a fault before a change. `fd` is the descriptor that it goes through, if any.
-pub(super) fn announce_change(fd: Option<RawFd>) {
-    let is_file =
-        |fd| OPENED.with_borrow(|opened| opened.get(&fd).is_some_and(|it| it.is_open_as(fd)));
-    on_run_thread(|| {
-        if let Some(process) = current::process().filter(|_| !current::is_dead())
-            && fd.is_none_or(is_file)
-        {
-            io_events::report(process, io_events::Operation::FileChange);
-            if let Some((machine, at)) = machine_and_time(process).filter(|_| !current::is_dead()) {
-                let key = (machine, fd.and_then(FileId::of));
-                UNSYNCED.with_borrow_mut(|changes| changes.insert(key, Change { process, at }));
-            }
-        }
-    });
+pub(super) fn end_poll() {
+    CHANGES_IN_POLL.set(0);
 }
 
-fn machine_and_time(process: ProcessId) -> Option<(MachineId, Duration)> {
-    with_state(|state| (state.processes[process].machine, state.now()))
+/// Returns the present path of a descriptor.
+pub(super) fn path_of(fd: RawFd) -> Option<PathBuf> {
+    unsimulated(|| std::fs::read_link(format!("/proc/self/fd/{fd}")).ok())
 }
 
-pub(crate) fn take_unsynced_writers(machine: MachineId, now: Duration) -> Vec<ProcessId> {
-    let changes = UNSYNCED.with_borrow_mut(|changes| {
-        let (own, others) =
-            std::mem::take(changes).into_iter().partition(|((owner, _), _)| *owner == machine);
-        *changes = others;
-        own.into_values()
+pub(super) fn announce_write(fd: RawFd) {
+    let Some(id) = FileId::of(fd) else { return };
+    file_times::note_change(id);
+    let is_known = |opened: &BTreeMap<_, OpenFile>| opened.get(&fd).is_some_and(|it| it.id == id);
+    if on_run_thread(|| OPENED.with_borrow(is_known))
+        && let Some(path) = path_of(fd)
+    {
+        announce_change(FileCall::Write, &path);
+    }
+}
+
+/// Lets the director inject a fault before a change.
+pub(super) fn announce_change(call: FileCall<'_>, path: &Path) {
+    let is_async = role() == Role::Run;
+    let is_made = on_run_thread(|| {
+        let Some(process) = current::process().filter(|_| !current::is_dead()) else {
+            return false;
+        };
+        io_events::report(process, Operation::FileChange, || Some(path.to_owned()));
+        !current::is_dead()
     });
-    changes.filter(|change| change.at + WRITEBACK > now).map(|change| change.process).collect()
+    if is_made {
+        let follows_another = is_async && CHANGES_IN_POLL.replace(CHANGES_IN_POLL.get() + 1) > 0;
+        with_system(|system| system.on_file_change(call, path, follows_another));
+    }
 }
 
 /// Returns whether a change must only seem to succeed, because its process is dead.
@@ -132,20 +129,15 @@ pub(super) fn discards_removal(path: &Path) -> bool {
 pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
     let process = is_inside().then(|| on_run_thread(current::process))??;
     if !discards_change() {
-        on_run_thread(|| {
-            if let Some((machine, _)) = machine_and_time(process) {
-                UNSYNCED.with_borrow_mut(|changes| {
-                    changes.remove(&(machine, FileId::of(fd)));
-                    changes.remove(&(machine, None));
-                });
-            }
-            io_events::report(process, io_events::Operation::Sync);
-        });
+        let path = path_of(fd);
+        path.as_ref().inspect(|path| _ = with_system(|system| system.on_file_sync(path)));
+        on_run_thread(|| io_events::report(process, Operation::Sync, || path));
     }
     Some(Ok(()))
 }
 
 pub(super) fn clean_up() {
+    file_times::forget();
     // An unfinished job never closes its files.
     OPENED.take().into_iter().for_each(|(fd, mut file)| file.release(fd));
     for path in LEFT_BEHIND.take() {

@@ -6,7 +6,7 @@
 //! | `sockets` | the run's socket table and its `epoll`, on top of the simulated network |
 //! | `jobs` | the threads of `spawn_blocking`, which take turns with the run's thread |
 //! | `socket_abi` | socket addresses and options, which real programs use too |
-//! | `files` | what a kill does to real files, and which of them are not synced |
+//! | `files`, `file_times` | how real files are used, what a kill does to them, and their virtual times |
 //! | `environment` | lists a host's variables for `std::env::vars` |
 //! | `sharing` | detects a host that uses another host's connection |
 //!
@@ -16,7 +16,8 @@
 
 pub(crate) mod environment;
 mod ffi;
-pub(crate) mod files;
+mod file_times;
+mod files;
 pub(crate) mod jobs;
 mod sharing;
 pub mod socket_abi;
@@ -77,6 +78,28 @@ pub trait System {
     fn on_signal_handler(&self);
     /// Reports that the process `user` has sent data through a socket of the process `owner`.
     fn on_shared_socket(&self, user: ProcessId, owner: ProcessId);
+    /// Reports that the running process changes a real file. `follows_another` says that its async code has
+    /// already made a change since its last `await`.
+    fn on_file_change(&self, call: FileCall<'_>, path: &Path, follows_another: bool);
+    /// Reports that the running process syncs a real file or directory.
+    fn on_file_sync(&self, path: &Path);
+    /// Reports that the caller opens a real file or directory for reading, or asks whether it exists.
+    fn on_file_read(&self, path: &Path, is_listing: bool);
+    /// Reports that the running process goes through all variables, as `std::env::vars` does.
+    fn on_variable_listing(&self);
+}
+
+/// A call that changes a real file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileCall<'a> {
+    /// It creates or truncates the file.
+    Create,
+    /// It writes to the file.
+    Write,
+    /// It gives the file at this path a new name.
+    Rename(&'a Path),
+    /// It removes the file.
+    Remove,
 }
 
 /// The result of [`System::resolve`].
@@ -157,6 +180,7 @@ impl LibcLayer for Layer {
 
     fn after_poll(&self) {
         if role() == Role::Run {
+            files::end_poll();
             jobs::start_new();
             sharing::after_poll();
         }

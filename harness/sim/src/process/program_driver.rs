@@ -5,6 +5,7 @@
 //! kill. So a driver runs with the overrides turned off.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -80,11 +81,11 @@ pub fn driver_env(env: &Env, name: &str) -> Env {
 }
 
 /// Reports a file operation of the program that is being driven. It can start a fault.
-pub fn report(operation: Operation) {
+pub fn report(operation: Operation, file: impl FnOnce() -> Option<PathBuf>) {
     if is_driving()
         && let Some(process) = current::process().filter(|process| is_running(*process))
     {
-        io_events::report(process, operation);
+        io_events::report(process, operation, file);
     }
 }
 

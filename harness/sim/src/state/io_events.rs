@@ -7,6 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::process::is_running;
@@ -27,11 +28,13 @@ pub enum Operation {
     Read,
     /// A file or directory was synced.
     Sync,
+    /// A file or directory is about to be synced.
+    SyncStart,
     /// A real file is about to be created, written, renamed or removed.
     FileChange,
 }
 
-/// A call that has just succeeded, or an imminent file change.
+/// A call that has just succeeded, or an imminent file change or sync.
 pub struct IoEvent {
     /// The caller.
     pub process: ProcessId,
@@ -39,6 +42,8 @@ pub struct IoEvent {
     pub operation: Operation,
     /// `None` for a file operation.
     pub message: Option<Message>,
+    /// The file of such an operation, if it concerns one.
+    pub file: Option<PathBuf>,
     /// Whether a kill or a pause would stop the code at this call. That is true for blocking jobs,
     /// real programs and the simulated disk.
     pub can_stop: bool,
@@ -103,7 +108,8 @@ pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel,
             head: bytes[..bytes.len().min(HEAD_SIZE)].to_vec(),
         };
         let can_stop = can_stop();
-        PENDING.set(Some(IoEvent { process, operation, message: Some(message), can_stop }));
+        let message = Some(message);
+        PENDING.set(Some(IoEvent { process, operation, message, file: None, can_stop }));
     }
 }
 
@@ -112,17 +118,26 @@ fn can_stop() -> bool {
 }
 
 /// Reports a sync of the simulated disk. The caller then awaits [`stop_if_interrupted`].
-pub(crate) fn report_sync(process: ProcessId) {
-    report_event(IoEvent { process, operation: Operation::Sync, message: None, can_stop: true });
+pub(crate) fn report_sync(
+    process: ProcessId,
+    operation: Operation,
+    file: impl FnOnce() -> PathBuf,
+) {
+    if HAS_LISTENER.get() {
+        let file = Some(file());
+        call_listener(IoEvent { process, operation, message: None, file, can_stop: true });
+    }
 }
 
-pub(crate) fn report(process: ProcessId, operation: Operation) {
-    report_event(IoEvent { process, operation, message: None, can_stop: can_stop() });
-}
-
-fn report_event(event: IoEvent) {
-    PENDING.set(HAS_LISTENER.get().then_some(event));
-    deliver();
+pub(crate) fn report(
+    process: ProcessId,
+    operation: Operation,
+    file: impl FnOnce() -> Option<PathBuf>,
+) {
+    if HAS_LISTENER.get() {
+        let (file, can_stop) = (file(), can_stop());
+        call_listener(IoEvent { process, operation, message: None, file, can_stop });
+    }
 }
 
 /// Passes the recorded event to the listener. No socket may be borrowed, because a kill closes them.

@@ -156,14 +156,16 @@ fn power_loss_can_tear_a_write_at_a_sector_boundary() {
 #[test]
 fn full_failing_and_slow_disks_affect_every_write() {
     run(machines(1, &["a"]), |world| async move {
-        let attempt = || {
-            on(world, "a", |env| async move {
-                write(&env, "file", 0, b"x", true).await.err().map(|e| e.kind())
+        let attempt_at = |offset| {
+            on(world, "a", move |env| async move {
+                write(&env, "file", offset, b"x", true).await.err().map(|e| e.kind())
             })
         };
+        let attempt = || attempt_at(0);
         assert_eq!(attempt().await, None);
         let full = world.begin(Fault::FullDisk { machine: "a".into() });
-        assert_eq!(attempt().await, Some(ErrorKind::StorageFull));
+        assert_eq!(attempt_at(1).await, Some(ErrorKind::StorageFull));
+        assert_eq!(attempt().await, None, "an overwrite needs no space");
         world.end(full);
         let failing = world.begin(Fault::FailingDisk { machine: "a".into() });
         assert!(attempt().await.is_some());
@@ -181,15 +183,18 @@ fn full_failing_and_slow_disks_affect_every_write() {
 #[test]
 fn disk_is_full_until_the_last_of_two_faults_ends() {
     run(machines(1, &["a"]), |world| async move {
-        let fails = || {
-            on(world, "a", |env| async move { write(&env, "file", 0, b"x", true).await.is_err() })
-        };
+        let fails =
+            |end| {
+                on(world, "a", move |env| async move {
+                    write(&env, "file", end, b"x", true).await.is_err()
+                })
+            };
         for order in [[0, 1], [1, 0]] {
             let faults = [(); 2].map(|()| world.begin(Fault::FullDisk { machine: "a".into() }));
             world.end(faults[order[0]]);
-            assert!(fails().await);
+            assert!(fails(order[0] as u64).await);
             world.end(faults[order[1]]);
-            assert!(!fails().await);
+            assert!(!fails(order[0] as u64).await);
         }
     });
 }

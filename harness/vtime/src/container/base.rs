@@ -26,8 +26,8 @@ const OTHER_LEVELS: [(&str, usize); 2] = [("/home", 1), ("/var", 4)];
 
 /// The files that name the time zone. Some runtimes read the link's target instead of its content.
 const LOCAL_TIME: &str = "/etc/localtime";
-pub(super) const TIME_ZONE: &str = "/etc/timezone";
-pub(super) const UTC: &str = "Etc/UTC\n";
+const TIME_ZONE: &str = "/etc/timezone";
+const UTC: &str = "Etc/UTC\n";
 
 /// The files with which a container begins. No container can change them.
 #[derive(Clone, Debug)]

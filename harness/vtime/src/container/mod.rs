@@ -13,6 +13,7 @@ pub(crate) mod dates;
 pub(crate) mod files;
 mod kernel_settings;
 mod mount_table;
+mod numbers;
 mod root;
 mod sandbox;
 mod shared;
@@ -21,6 +22,7 @@ mod store;
 
 pub use base::Base;
 pub(crate) use base::OWN;
+pub(crate) use changes::Volatility;
 pub use root::Root;
 pub use sandbox::Sandbox;
 pub use shared::Groups;

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use rustix::io::Errno;
 
 use super::base::{Base, Part};
+use super::changes::Volatility;
 use super::files::{self, FOLDER_MODE};
 use super::kernel_settings;
 use super::mount_table::{Layout, MountTable};
@@ -42,7 +43,8 @@ pub struct Root {
     pub(crate) store: Arc<Store>,
     pub(crate) is_confined: bool,
     /// Its folder in the store.
-    name: PathBuf,
+    pub(crate) name: PathBuf,
+    pub(crate) volatility: Volatility,
     /// The folders of the base, each with the places at which this process finds its files, the upper one first.
     pub(super) layers: Vec<(PathBuf, Vec<PathBuf>)>,
     /// The same for the mounts on top of it.
@@ -81,6 +83,7 @@ impl Root {
             base_steps: vec![(Kind::Bind, store.inner_path(name.join("root")), "/".into())],
             volume_steps: Vec::new(),
             is_confined: false,
+            volatility: Volatility::default(),
             store,
             name,
         };

@@ -8,6 +8,7 @@ use harness_env::Lock;
 
 use super::dates::Dates;
 use super::mount_table::MountTable;
+use super::numbers::Numbers;
 use super::root::Root;
 use crate::inputs::Recorder;
 use crate::limits::Limits;
@@ -17,6 +18,8 @@ use crate::limits::Limits;
 pub(crate) struct Shared {
     pub hostname: String,
     pub dates: Dates,
+    /// Those of the files that are on no disk. The kernel gives the devices of an ended container to another.
+    pub numbers: Numbers,
     pub groups: Groups,
     pub mount_table: MountTable,
     /// `None` without namespaces.

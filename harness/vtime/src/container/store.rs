@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::dates::Dates;
 use super::files;
+use super::numbers::Numbers;
 use crate::error::{Context, Error, Requirement};
 use crate::kernel;
 
@@ -29,6 +30,8 @@ pub struct Store {
     /// It is chosen at the first use, so that each fork of a run that has no files yet gets a folder of its own.
     name: OnceLock<String>,
     pub(crate) dates: Dates,
+    /// Those of the files on its disks, which outlast a container.
+    pub(crate) numbers: Numbers,
     folders: AtomicU64,
 }
 
@@ -59,6 +62,7 @@ impl Store {
             file_system,
             name: OnceLock::new(),
             dates: Dates::default(),
+            numbers: Numbers::default(),
             folders: AtomicU64::new(0),
         }
     }

@@ -53,7 +53,7 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 
 /// Visits a path and all below it, each folder before its content, in the order of the file system. It follows
 /// no link, and leaves out what it cannot read.
-pub(crate) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
+pub(super) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
     for entry in WalkDir::new(path).follow_root_links(false).into_iter().flatten() {
         if let Ok(found) = entry.metadata() {
             visit(entry.path(), &found);

@@ -20,8 +20,6 @@ use crate::task::Task;
 
 /// The number of `prctl` on x86-64.
 const PRCTL: u64 = 157;
-/// The signals with which the processor ends a program.
-const FAULTS: [i32; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 /// The real time that a thread has to stop before all are killed.
 const HALT_LIMIT: Duration = Duration::from_secs(1);
 
@@ -122,6 +120,7 @@ impl Scheduler {
                 None => self.resume(index, 0),
             },
             Stop::Signal(libc::SIGSEGV) if self.read_counter(index) => {}
+            Stop::Signal(libc::SIGTRAP) if self.note_panic(index) => {}
             Stop::Signal(signal) => self.deliver(index, signal),
         }
         Ok(())
@@ -187,6 +186,9 @@ impl Scheduler {
         let result = process.attach(pid, &self.settings.patch, &words);
         process.random = self.streams.execute(&process.command(), self.turns);
         process.replace_counter();
+        if self.settings.is_watched {
+            process.break_at_panics();
+        }
         // The seed of Go's maps and of its `select`.
         if let Some(address) = process.auxiliary(libc::AT_RANDOM) {
             let _ = self.write_random(index, address, 16);
@@ -214,7 +216,7 @@ impl Scheduler {
         }
         // The first process of a namespace ignores signals without a handler. If it is traced, it also ignores faults.
         if self.process(index).number == 1
-            && FAULTS.contains(&signal)
+            && Exit::Signal(signal).is_crash()
             && thread.tracee().has_fault()
             && thread.task.status().is_some_and(|it| it.caught >> (signal - 1) & 1 == 0)
         {
@@ -225,6 +227,7 @@ impl Scheduler {
     }
 
     fn remove(&mut self, index: usize, exit: Option<Exit>) {
+        self.note_exit(index, exit);
         let Thread { task, pid, is_leaving, .. } = self.threads.remove(index);
         self.settings.shared.guests.lock().remove(&task.tid);
         if task.tid == self.first {

@@ -1,4 +1,4 @@
-//! Ends the run if a moment does not end. These limits are real time, and change no run that completes.
+//! Ends the run if a moment does not end. These limits change no run that completes.
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use crate::process::Process;
 
 /// The real time between two looks at a busy program.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// A program that gets little CPU time has this many times its limit in real time.
-const REAL_TIME_FACTOR: u32 = 10;
-/// The real time for which it may use none at all, as in a read from a dead disk.
+/// Time in the kernel counts for this much less. Most of it goes to passing calls to us, which Linux would not spend.
+const KERNEL_DISCOUNT: u32 = 10;
+/// The real time for which it may use no CPU time at all, as in a read from a dead disk.
 const STUCK_LIMIT: Duration = Duration::from_secs(45);
 
 /// The progress of one moment, or of all moments of a loop without calls.
 pub(super) struct Watchdog {
-    began: Duration,
     next_look: Duration,
     /// The moment until which a thread in such a loop sleeps.
     pub spins_until: Option<Duration>,
@@ -29,10 +28,8 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     pub fn new() -> Self {
-        let began = real_time();
         Watchdog {
-            began,
-            next_look: began + INTERVAL,
+            next_look: real_time() + INTERVAL,
             spins_until: None,
             cpu_time: None,
             idle: Duration::ZERO,
@@ -54,10 +51,9 @@ impl Scheduler {
             return Ok(());
         }
         let _ = self.preview.as_ref().map(super::Preview::show);
-        // If this process was suspended, the time does not count.
-        watchdog.began += (now - watchdog.next_look).saturating_sub(INTERVAL);
         watchdog.next_look = now + INTERVAL;
-        let total: Duration = self.processes.values().map(Process::cpu_time).sum();
+        let times = self.processes.values().map(Process::cpu_time);
+        let total: Duration = times.map(|[own, kernel]| own + kernel / KERNEL_DISCOUNT).sum();
         let [first, last] = watchdog.cpu_time.get_or_insert([total; 2]);
         watchdog.idle = if std::mem::replace(last, total) == total {
             watchdog.idle + INTERVAL
@@ -65,9 +61,7 @@ impl Scheduler {
             Duration::ZERO
         };
         let limit = self.settings.busy_limit;
-        if total.saturating_sub(*first) >= limit
-            || now - watchdog.began >= limit.saturating_mul(REAL_TIME_FACTOR)
-        {
+        if total.saturating_sub(*first) >= limit {
             Err(Error::Busy { program: self.busy_program(), time: limit })
         } else if watchdog.idle >= STUCK_LIMIT {
             let seconds = STUCK_LIMIT.as_secs();

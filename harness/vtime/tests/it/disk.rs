@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_vtime::{Base, Disk, Exit, Root, Store};
+use harness_vtime::{Base, Damage, Disk, Exit, Root, Store};
 
 use crate::driver::{finish, has_namespaces, has_python, launch};
 
@@ -29,7 +29,7 @@ fn written(command: &[&str]) -> Disk {
 fn outcomes(script: &str) -> Vec<String> {
     let outcome = |seed| {
         let disk = written(&["sh", "-c", script]);
-        disk.lose_power(seed).unwrap();
+        disk.lose_power(Damage::Random(seed)).unwrap();
         let read = |name| {
             Some(format!("{name}={}", std::fs::read_to_string(disk.path().join(name)).ok()?))
         };
@@ -79,7 +79,7 @@ for seed in range(40):
     {statements}"
     );
     let disk = written(&["/usr/bin/python3", "-c", &script]);
-    disk.lose_power(1).unwrap();
+    disk.lose_power(Damage::Random(1)).unwrap();
     let outcome = |seed: u32| {
         let bytes = std::fs::read(disk.path().join(seed.to_string())).unwrap();
         bytes.into_iter().step_by(4096).map(char::from).collect()
@@ -130,7 +130,7 @@ fn unsynced_files_cost_no_descriptor_and_are_found_after_a_rename() {
     let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
     let open = open.filter_map(|it| std::fs::read_link(it.path()).ok());
     assert_eq!(open.filter(|it| it.starts_with("/data/b")).count(), 0);
-    let loss = disk.lose_power(1).unwrap();
+    let loss = disk.lose_power(Damage::Random(1)).unwrap();
     let is_empty = |path: &std::path::PathBuf| {
         std::fs::read(disk.path().join("b").join(path.file_name().unwrap())).unwrap().is_empty()
     };

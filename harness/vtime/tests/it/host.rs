@@ -105,7 +105,6 @@ fn time_zone_is_utc_unless_an_image_has_its_own() {
     let root = Root::new(store.clone(), "machine", &Base::of_machine(&[]).unwrap()).unwrap();
     // The host may use UTC too, so check where the file comes from.
     assert!(root.find(Path::new("/etc/timezone")).unwrap().starts_with(store.path("")));
-    assert_eq!(root.written_file(), None);
     let script = "unset TZ; readlink /etc/localtime; cat /etc/timezone; date +%z";
     let lines = run(container(root, script)).unwrap();
     assert_eq!(lines, ["0 /usr/share/zoneinfo/Etc/UTC", "0 Etc/UTC", "0 +0000"]);

@@ -35,7 +35,10 @@ impl Programs {
             world.rng(&format!("damage {} of {name} at {:?}", machine.damages, world.now()));
         if machine.has_lost_power(world, name) {
             // Otherwise only the next boot would undo the unsynced writes.
-            log_loss(name, &disk.lose_power(rng.bits()).map_err(failed)?);
+            log_loss(
+                name,
+                &disk.lose_power(harness_vtime::Damage::Random(rng.bits())).map_err(failed)?,
+            );
         }
         let is_wanted = |path: &Path| matches_pattern(pattern, &path.to_string_lossy());
         let files = disk.files_with_data(is_wanted);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use harness_containers::{Container, Runtime};
 use harness_scenario::suggest;
-use harness_vtime::{Child, Event, Exit, Forward, Host, Stream, export_files};
+use harness_vtime::{Child, Damage, Event, Exit, Forward, Host, Stream, export_files};
 use mini_apiserver::kubelet::engine::Output;
 use mini_apiserver::rest_client::accessors;
 use tokio::sync::oneshot;
@@ -46,7 +46,7 @@ impl Programs {
             if known.has_lost_power(world, name) {
                 // Show the disk as the next boot would find it.
                 let boot = world.boot(name) + u64::from(!world.has_power(name));
-                disk.lose_power(power_loss_seed(world, name, boot))?;
+                disk.lose_power(Damage::Random(power_loss_seed(world, name, boot)))?;
             }
             export_files(&disk.path(), &directory.join("disks").join(name))?;
         }

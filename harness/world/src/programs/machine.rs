@@ -9,7 +9,7 @@ use std::io;
 use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_sim::World;
-use harness_vtime::{Interface, Loss, Machine};
+use harness_vtime::{Damage, Interface, Loss, Machine};
 use tokio::sync::watch;
 
 use super::{Programs, Role, Spec};
@@ -79,7 +79,9 @@ impl Programs {
             Some((known, interface)) if *known == boot => {
                 return Ok((state.machine.clone(), interface.clone()));
             }
-            Some(_) => state.machine.disk.lose_power(power_loss_seed(world, name, boot))?,
+            Some(_) => {
+                state.machine.disk.lose_power(Damage::Random(power_loss_seed(world, name, boot)))?
+            }
             None => Loss::default(),
         };
         let (sender, interface) = watch::channel(None);

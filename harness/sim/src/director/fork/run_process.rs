@@ -2,11 +2,12 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use super::{copy, exit, wait_for};
 use crate::thread::os::IS_RUN_PROCESS;
@@ -43,6 +44,27 @@ impl RunProcess {
     /// Returns the ID of the copy and of its process group.
     pub fn id(&self) -> i32 {
         self.id
+    }
+
+    /// Waits for at most `limit` of real time. Returns whether the copy has ended.
+    pub fn ends_within(&self, limit: Duration) -> io::Result<bool> {
+        // SAFETY: the call takes no pointer, and returns a new descriptor.
+        let fd = unsafe {
+            match libc::syscall(libc::SYS_pidfd_open, self.id, 0) {
+                -1 => return Err(io::Error::last_os_error()),
+                fd => OwnedFd::from_raw_fd(fd as i32),
+            }
+        };
+        let mut interest = libc::pollfd { fd: fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
+        let millis = limit.as_millis().try_into().unwrap_or(i32::MAX);
+        // SAFETY: the pointer is valid for one element.
+        while unsafe { libc::poll(&raw mut interest, 1, millis) } < 0 {
+            let error = io::Error::last_os_error();
+            if error.kind() != io::ErrorKind::Interrupted {
+                return Err(error);
+            }
+        }
+        Ok(interest.revents != 0)
     }
 
     /// Waits until the copy has ended.

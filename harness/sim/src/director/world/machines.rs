@@ -15,7 +15,6 @@ use crate::model::fault::{Fault, PointFault};
 use crate::model::ids::ProcessId;
 use crate::model::machine::{disk_key, empty_disk};
 use crate::model::record::ComponentState;
-use crate::posix::files;
 use crate::process::lifecycle::end_process;
 use crate::state::{with_run, with_state};
 
@@ -197,12 +196,6 @@ impl World {
     /// Returns the time of the last call on a machine's simulated disk.
     pub fn last_disk_use(&self, machine: &str) -> Option<Duration> {
         with_run(|state| state.machines[state.machine(machine)].last_disk_use)
-    }
-
-    /// Returns the processes whose changes to real files a power loss of a machine could undo, and forgets those.
-    pub fn take_unsynced_writers(&self, machine: &str) -> Vec<ProcessId> {
-        let machine = with_run(|state| state.machine(machine));
-        files::take_unsynced_writers(machine, self.now())
     }
 }
 

@@ -4,8 +4,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use turmoil_net::NetstatState::{SynReceived, SynSent};
+use turmoil_net::TcpFlags;
 
 use super::World;
+use crate::fabric::capture;
 use crate::fabric::ends::{Ends, connections_of};
 use crate::fabric::hairpin;
 use crate::fabric::kernels::wake_driver;
@@ -91,8 +93,12 @@ impl World {
         let mut all = self.connections_within(a, b, scope);
         all.retain(|ends| !is_handshake(*ends) && !with_run(|state| state.is_local(*ends)));
         for ends in &all {
-            remove(*ends, Cause::Reset);
-            remove(ends.reversed(), Cause::Reset);
+            for side in [*ends, ends.reversed()] {
+                let reset = TcpFlags { rst: true, ..TcpFlags::default() };
+                capture::packet(self.now(), &side.reversed().packet(reset, 0, 0));
+                capture::remark("injected by a fault");
+                remove(side, Cause::Reset);
+            }
         }
         all.len()
     }

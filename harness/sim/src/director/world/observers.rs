@@ -33,7 +33,7 @@ impl World {
 
     /// Returns the user's last few events, for a failure report.
     pub fn recent_logs(&self) -> Vec<Event> {
-        logs::last(logs::RECENT_EVENTS)
+        logs::recent()
     }
 
     /// Sets how many of the user's events are kept. The default is 1,000.
@@ -48,7 +48,7 @@ impl World {
 
     /// Returns the simulated servers' events and the user's kept events, ordered by time.
     pub fn events(&self) -> Vec<Event> {
-        let mut events = logs::last(usize::MAX);
+        let mut events = logs::all();
         with_state(|state| events.extend_from_slice(&state.record.events));
         // A user's event has the id of the next recorded event, and the sort is stable.
         events.sort_by_key(|event| event.id);

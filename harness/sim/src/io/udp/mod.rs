@@ -102,6 +102,7 @@ impl State {
         let Some(&source) = self.by_ip.get(&datagram.from.ip()) else { return };
         let (now, key) = (Instant::now(), FlowKey::new(datagram.from, datagram.to));
         let mut digest = PacketDigest::of_datagram(key, datagram.bytes.as_deref());
+        let is_captured = datagram.bytes.is_some();
         if let Some(bytes) = &datagram.bytes {
             capture::datagram(self.elapsed(now), datagram.from, datagram.to, bytes);
         }
@@ -128,6 +129,9 @@ impl State {
                 (Path::Blocked(fault), _) => (None, Vec::from_iter(fault)),
                 (Path::Open(..) | Path::SourceOff, _) => (None, Vec::new()),
             };
+        if is_captured && arrival.is_none() && !faults.is_empty() {
+            capture::remark("lost because of a fault");
+        }
         faults.into_iter().for_each(|fault| self.count_effects(fault, 1));
         let elapsed = self.elapsed(now);
         digest.set_times(elapsed, arrival.as_ref().map_or(elapsed, |(at, _)| self.elapsed(*at)));

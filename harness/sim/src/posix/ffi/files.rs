@@ -4,17 +4,20 @@ use std::borrow::Cow;
 use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_uint, c_void};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TRUNC};
 
+use super::stamps::revise_statx;
 use super::{count, status};
 use crate::posix::files::{
-    announce_change, discards_change, discards_removal, is_late_flush, sync, track,
+    announce_change, announce_write, discards_change, discards_removal, is_late_flush, path_of,
+    sync, track,
 };
-use crate::posix::with_system;
+use crate::posix::{FileCall, file_times, with_system};
 use crate::thread::chance;
-use crate::thread::role::is_inside;
+use crate::thread::role::{is_inside, unsimulated};
 
 pub(super) type Name = *const c_char;
 
@@ -50,6 +53,7 @@ overrides! {
     }
 
     fn ftruncate64(fd: c_int, size: i64) -> c_int {
+        is_inside().then(|| FileId::of(fd).map(file_times::note_change));
         discards_change().then_some(0)
     }
 
@@ -62,7 +66,15 @@ overrides! {
     }
 
     fn mkdir(path: Name, mode: c_uint) -> c_int {
-        change(path, |path| mkdir::real(path, mode))
+        change(path, |path| {
+            let result = mkdir::real(path, mode);
+            if result == 0 {
+                let path = absolute(AT_FDCWD, CStr::from_ptr(path));
+                FileId::at(&path).into_iter().for_each(file_times::note_creation);
+                note_new_names(&path);
+            }
+            result
+        })
     }
 
     fn chmod(path: Name, mode: c_uint) -> c_int {
@@ -71,7 +83,7 @@ overrides! {
 
     fn rename(from: Name, to: Name) -> c_int {
         let from = locate(from)?;
-        announce_change(None);
+        announce_rename([(AT_FDCWD, &from), (AT_FDCWD, &locate(to)?)]);
         change(to, |to| rename::real(from.as_ptr(), to))
     }
 
@@ -98,11 +110,15 @@ overrides! {
     }
 
     fn statx(directory: c_int, path: Name, flags: c_int, mask: c_uint, to: *mut c_void) -> c_int {
-        Some(statx::real(directory, locate(path)?.as_ptr(), flags, mask, to))
+        let result = statx::real(directory, locate_read(directory, path)?.as_ptr(), flags, mask, to);
+        (result == 0).then(|| revise_statx(&mut *to.cast()));
+        Some(result)
     }
 
     fn opendir(path: Name) -> *mut c_void {
-        Some(opendir::real(locate(path)?.as_ptr()))
+        let path = locate(path)?;
+        with_system(|system| system.on_file_read(&absolute(AT_FDCWD, &path), true));
+        Some(opendir::real(path.as_ptr()))
     }
 
     fn readlink(path: Name, to: *mut c_char, room: usize) -> isize {
@@ -130,6 +146,35 @@ pub(super) unsafe fn locate<'a>(path: Name) -> Option<Cow<'a, CStr>> {
     Some(mounted.map_or(Cow::Borrowed(path), Cow::Owned))
 }
 
+/// Like [`locate`], for a call that reads the file or asks about it.
+pub(super) unsafe fn locate_read<'a>(directory: c_int, path: Name) -> Option<Cow<'a, CStr>> {
+    let path = locate(path)?;
+    if !path.is_empty() {
+        with_system(|system| system.on_file_read(&absolute(directory, &path), false));
+    }
+    Some(path)
+}
+
+pub(super) fn absolute(directory: c_int, path: &CStr) -> PathBuf {
+    let base = match directory {
+        _ if as_path(path).is_absolute() => None,
+        AT_FDCWD => std::env::current_dir().ok(),
+        _ => path_of(directory),
+    };
+    base.unwrap_or_default().join(as_path(path)).components().collect()
+}
+
+pub(super) fn announce_rename(names: [(c_int, &CStr); 2]) {
+    let [from, to] = names.map(|(directory, path)| absolute(directory, path));
+    announce_change(FileCall::Rename(&from), &to);
+    [from, to].iter().for_each(|path| note_new_names(path));
+}
+
+/// Notes a change of the directory that has a path.
+fn note_new_names(path: &Path) {
+    path.parent().and_then(FileId::at).into_iter().for_each(file_times::note_change);
+}
+
 fn as_path(path: &CStr) -> &Path {
     OsStr::from_bytes(path.to_bytes()).as_ref()
 }
@@ -138,10 +183,11 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
     if !path.is_null() && CStr::from_ptr(path).to_bytes().ends_with(b"random") {
         chance::note();
     }
-    let path = locate(path)?;
-    if flags & (O_CREAT | O_TRUNC) != 0 {
-        announce_change(None);
-    }
+    let is_read = flags & O_ACCMODE != libc::O_WRONLY && flags & O_TRUNC == 0;
+    let path = if is_read { locate_read(directory, path) } else { locate(path) }?;
+    let changed = (flags & (O_CREAT | O_TRUNC) != 0).then(|| absolute(directory, &path));
+    changed.as_ref().inspect(|path| announce_change(FileCall::Create, path));
+    let created = changed.filter(|path| FileId::at(path).is_none());
     if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0 && discards_change() {
         let flags = flags & (O_ACCMODE | O_CLOEXEC);
         return Some(open::real(c"/dev/null".as_ptr(), flags, 0));
@@ -149,6 +195,12 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
     let fd = openat::real(directory, path.as_ptr(), flags, mode);
     if fd >= 0 {
         track(fd);
+        if let Some(path) = created {
+            FileId::of(fd).into_iter().for_each(file_times::note_creation);
+            note_new_names(&path);
+        } else if flags & O_TRUNC != 0 {
+            FileId::of(fd).into_iter().for_each(file_times::note_change);
+        }
     }
     Some(fd)
 }
@@ -160,7 +212,9 @@ pub(super) unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Opt
 
 unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {
     let path = locate(path)?;
-    announce_change(None);
+    let whole = absolute(directory, &path);
+    announce_change(FileCall::Remove, &whole);
+    note_new_names(&whole);
     let is_discarded = discards_removal(as_path(&path));
     Some(if is_discarded { 0 } else { unlinkat::real(directory, path.as_ptr(), flags) })
 }
@@ -170,17 +224,22 @@ pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<i
     if !is_inside() || fd <= libc::STDERR_FILENO {
         return None;
     }
-    announce_change(Some(fd));
+    announce_write(fd);
     (is_late_flush(fd) || discards_change()).then(|| count(Ok(size())))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileId {
-    device: u64,
-    inode: u64,
+    pub device: u64,
+    pub inode: u64,
 }
 
 impl FileId {
+    fn at(path: &Path) -> Option<Self> {
+        let found = unsimulated(|| path.metadata()).ok()?;
+        Some(FileId { device: found.dev(), inode: found.ino() })
+    }
+
     pub fn of(fd: RawFd) -> Option<Self> {
         // SAFETY: all zeros are a valid `stat`, and the call writes only to it.
         unsafe {

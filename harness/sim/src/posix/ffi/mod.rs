@@ -51,6 +51,7 @@ mod paths;
 mod process;
 mod seccomp;
 mod sockets;
+mod stamps;
 mod transfer;
 
 use std::ffi::{c_int, c_void};

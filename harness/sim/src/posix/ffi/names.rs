@@ -7,10 +7,11 @@ use std::ptr::{null, null_mut};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC, addrinfo, ifaddrs, sockaddr_in};
 
 use crate::posix::socket_abi::address::encode;
-use crate::posix::{Lookup, Variable, is_director, with_system};
+use crate::posix::{Lookup, Variable, environment, is_director, with_system};
 use crate::process::refused_call::{Call, refuse};
 use crate::state::{current, with_state};
 use crate::thread::handoff::on_run_thread;
+use crate::thread::os::is_run_process;
 use crate::thread::role::{Role, is_inside, role};
 
 overrides! {
@@ -168,4 +169,15 @@ unsafe fn allocate<T>(extra_bytes: usize) -> *mut T {
     let block = libc::calloc(1, size_of::<T>() + extra_bytes);
     assert!(!block.is_null(), "out of memory");
     block.cast()
+}
+
+/// `std::env::vars` reads `environ` itself, and shows only by asking for the length of its first entry.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn strlen(text: *const c_char) -> usize {
+    // A run with its own process lists the variables of its hosts.
+    if is_inside() && environment::is_first_entry(text) && !is_run_process() {
+        with_system(|system| system.on_variable_listing());
+    }
+    // This needs no `dlsym`, and the compiler does not turn it into a call of `strlen`.
+    libc::strchrnul(text, 0).offset_from_unsigned(text)
 }

@@ -5,17 +5,19 @@ use std::sync::Once;
 
 use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, O_CREAT, O_TRUNC, O_WRONLY};
 
-use super::files::{Name, change, locate};
+use super::files::{Name, absolute, change, locate, locate_read};
 use super::last_error;
+use super::stamps::revise_stat;
 use crate::posix::files::discards_change;
+use crate::posix::{FileCall, with_system};
 
 overrides! {
     fn access(path: Name, mode: c_int) -> c_int {
-        Some(access::real(locate(path)?.as_ptr(), mode))
+        Some(access::real(locate_read(AT_FDCWD, path)?.as_ptr(), mode))
     }
 
     fn faccessat(directory: c_int, path: Name, mode: c_int, flags: c_int) -> c_int {
-        Some(faccessat::real(directory, locate(path)?.as_ptr(), mode, flags))
+        Some(faccessat::real(directory, locate_read(directory, path)?.as_ptr(), mode, flags))
     }
 
     fn readlinkat(directory: c_int, path: Name, to: usize, room: usize) -> isize {
@@ -58,10 +60,14 @@ stat_functions! {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn fstatat(directory: c_int, path: Name, to: *mut c_void, flags: c_int) -> c_int {
-    let located = locate(path);
+    let located = locate_read(directory, path);
     let path = located.as_deref().map_or(path, CStr::as_ptr);
-    libc::syscall(libc::SYS_newfstatat, c_long::from(directory), path, to, c_long::from(flags))
-        as c_int
+    let [directory, flags] = [directory, flags].map(c_long::from);
+    let result = libc::syscall(libc::SYS_newfstatat, directory, path, to, flags) as c_int;
+    if result == 0 && located.is_some() {
+        revise_stat(&mut *to.cast());
+    }
+    result
 }
 
 #[unsafe(no_mangle)]
@@ -170,15 +176,24 @@ unsafe fn fill_template<T>(
 }
 
 unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
-    let path = locate(path)?;
-    let is_write = CStr::from_ptr(mode).to_bytes().iter().any(|letter| b"wa+".contains(letter));
-    let is_discarded = is_write && discards_change();
+    let has_any =
+        |letters: &[u8]| CStr::from_ptr(mode).to_bytes().iter().any(|it| letters.contains(it));
+    let path = if has_any(b"r") { locate_read(AT_FDCWD, path) } else { locate(path) }?;
+    let is_discarded = has_any(b"wa+") && discards_change();
+    if has_any(b"wa+") && !is_discarded {
+        // The stream's own writes bypass our functions.
+        with_system(|it| it.on_file_change(FileCall::Write, &absolute(AT_FDCWD, &path), false));
+    }
     Some(fopen::real(if is_discarded { c"/dev/null" } else { &path }.as_ptr(), mode))
 }
 
 unsafe fn rename(source: c_int, from: Name, target: c_int, to: Name, flags: c_uint) -> c_int {
     let located = locate(from);
     let from = located.as_deref().map_or(from, CStr::as_ptr);
+    if let Some((from, to)) = located.as_ref().zip(locate(to)).filter(|_| !discards_change()) {
+        let [from, to] = [absolute(source, from), absolute(target, &to)];
+        with_system(|system| system.on_file_change(FileCall::Rename(&from), &to, false));
+    }
     let [source, target] = [source, target].map(c_long::from);
     let real = |to: Name| {
         libc::syscall(libc::SYS_renameat2, source, from, target, to, c_long::from(flags)) as c_int

@@ -235,21 +235,19 @@ impl Scheduler {
         let appends = is_write && (mode.contains(OFlags::APPEND) || flags & libc::RWF_APPEND != 0);
         let start = if appends { status.st_size as u64 } else { offset };
         let on_disk = match &self.settings.disk {
-            Some(disk) => {
-                disk.open(rustix::io::fcntl_dupfd_cloexec(&fd, 0)?).map(|file| (disk, file))
-            }
+            Some(disk) => disk.open(rustix::io::fcntl_dupfd_cloexec(&fd, 0)?),
             None => None,
         };
         let result = if is_write {
             self.note_write(&status);
             transfer(&buffers, start, |address, bytes, offset| {
                 process.read(address, bytes)?;
-                if let Some((disk, file)) = &on_disk {
+                if let Some(file) = &on_disk {
                     let end = offset + bytes.len() as u64;
                     if end > file.length() {
-                        disk.reserve()?;
+                        file.disk.reserve()?;
                     }
-                    disk.overwrite(file, offset..end).map_err(|_| Errno::NOSPC)?;
+                    file.disk.overwrite(file, offset..end).map_err(|_| Errno::NOSPC)?;
                 }
                 rustix::io::pwrite(&fd, bytes, offset)
             })
@@ -264,9 +262,10 @@ impl Scheduler {
         let needs_sync =
             matches!(opcode, FSYNC | FDSYNC) || is_write && is_durable && result.is_ok();
         let sync = match on_disk {
-            Some((disk, file)) if needs_sync => {
+            Some(file) if needs_sync => {
                 let wake = self.member.as_ref().map(Member::waker);
-                Some(disk.sync(file.scope(), move || wake.into_iter().for_each(|wake| wake())))
+                let wake = move || wake.into_iter().for_each(|wake| wake());
+                Some(file.disk.sync(file.scope(), Some(&file.path), wake))
             }
             _ => None,
         };

@@ -4,7 +4,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::fs::{AtFlags, Mode, OFlags, Stat};
+use rustix::fs::{AtFlags, Mode, OFlags, Stat, major, minor};
 use rustix::io::Errno;
 
 use super::{CONTINUE, DONE, Effect};
@@ -106,6 +106,9 @@ impl Scheduler {
         let group = self.group_of_volume(&file);
         let is_report = call != Call::statx && self.disguise_report(&mut words);
         let listed = self.listed_inode(&file);
+        if self.settings.is_watched {
+            self.renumber(call, inode, &mut words);
+        }
         if let Some(listed) = listed {
             words[if call == Call::statx { 4 } else { 1 }] = listed;
         }
@@ -113,6 +116,7 @@ impl Scheduler {
             && group.is_none()
             && !is_report
             && listed.is_none()
+            && !self.settings.is_watched
         {
             return Ok(CONTINUE);
         }
@@ -123,6 +127,21 @@ impl Scheduler {
         }
         group.inspect(|it| bytes.as_chunks_mut().0[owner + 1] = it.to_le_bytes());
         process.write(address, &bytes).map(|()| DONE)
+    }
+
+    /// Replaces the device and the inode in the result of such a call.
+    fn renumber(&self, call: Call, real: [u64; 2], words: &mut [u64]) {
+        let [device, inode] = match self.settings.disk.as_ref().filter(|it| it.has_device(real[0]))
+        {
+            Some(disk) => disk.store().numbers.translate(real, 0),
+            None => self.settings.shared.numbers.translate(real, 1),
+        };
+        if call == Call::statx {
+            let [major, minor] = [major(device), minor(device)].map(u64::from);
+            [words[17], words[4]] = [major | minor << 32, inode];
+        } else {
+            [words[0], words[1]] = [device, inode];
+        }
     }
 
     /// Finds the file that such a call names, unless only the kernel can.

@@ -12,6 +12,9 @@ impl Scheduler {
         arguments: [u64; 6],
     ) {
         let [process, number, signal, ..] = arguments.map(|argument| argument as i32);
+        if call == Call::kill {
+            self.note_kill(index, process, number);
+        }
         // Go and the JVM often signal a thread of their own, which changes nothing for the others.
         let is_own = call == Call::tgkill
             && process == self.process(index).number

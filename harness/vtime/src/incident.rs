@@ -1,0 +1,28 @@
+//! What can go wrong in a program without showing in its exit status.
+
+use std::path::PathBuf;
+
+/// Something that a [watched](crate::Launch::watch) program has done or suffered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Incident {
+    /// A thread of a Rust program has panicked, and its hook has returned. A stripped program has no such incident.
+    Panic,
+    /// The processor has ended a process other than the first, for example with `SIGSEGV`.
+    Crash {
+        /// The signal.
+        signal: i32,
+    },
+    /// The end of the first process has killed another one, which did not wait for the end of its input.
+    Orphan,
+    /// A process has sent a signal to itself or to the first process, as it does with a PID from another container.
+    OwnSignal {
+        /// The name of the sender.
+        program: String,
+    },
+    /// A failed sync has dropped the unsynced writes to this file.
+    DroppedWrites(PathBuf),
+    /// Lines of its output were too long or too many.
+    LostLines,
+    /// The [kept](crate::Launch::keep_output) bytes of its output were too many.
+    LostBytes,
+}
