@@ -30,6 +30,9 @@ fn replay_and_print_the_digest() {
         redis::cmd("SET").arg("tea").arg("x".repeat(100_000)).exec_async(&mut cache).await?;
         UdpSocket::bind("0.0.0.0:0").await?.send_to(b"hello", "db:9").await?;
         tokio::time::sleep(crate::secs(1)).await;
+        sim.isolate("cache");
+        _ = tokio::time::timeout(crate::secs(1), redis::cmd("PING").exec_async(&mut cache)).await;
+        sim.reset_connections("test", "cache");
         Ok(())
     });
     println!("digest {:?}", run.digest);
@@ -69,6 +72,9 @@ fn replay_leaves_logs_files_and_packets() {
     assert_contains(&queries, "db\tCOMMIT");
     assert_contains(tshark(&directory, "resp", &["resp.bulk_string.length"]), "100000");
     assert_eq!(tshark(&directory, "udp.dstport == 9", &["udp.payload"]), "68656c6c6f\n");
+    let comments = tshark(&directory, "frame.comment", &["tcp.flags.reset", "frame.comment"]);
+    assert_contains(&comments, "0\tlost because of a fault");
+    assert_contains(&comments, "1\tinjected by a fault");
     let damaged = "_ws.malformed || _ws.expert.severity == error || tcp.analysis.lost_segment";
     assert_eq!(tshark(&directory, damaged, &["frame.number", "_ws.expert.message"]), "");
 }

@@ -27,7 +27,7 @@ fn test_and_programs_of_a_host_share_its_disk() {
 }
 
 #[test]
-fn files_outside_of_the_disk_survive_a_kill_and_a_power_loss_warns_of_them() {
+fn files_outside_of_the_disk_survive_a_kill_but_no_power_loss() {
     require!();
     let run = sim().run(async |sim| {
         let script = "for f in /tmp/a /var/tmp/a; do echo >> $f; done; echo $(cat /tmp/a /var/tmp/a | wc -l); sleep 99";
@@ -41,11 +41,7 @@ fn files_outside_of_the_disk_survive_a_kill_and_a_power_loss_warns_of_them() {
         let lines = sim.events().into_iter().filter(|event| event.message.len() == 1);
         Ok(Vec::from_iter(lines.map(|event| event.message)))
     });
-    assert_eq!(run.value, ["2", "4", "4"]);
-    assert_eq!(
-        run.warnings(),
-        ["the power loss of box spares /var/tmp/a, because only /data loses unsynced writes"]
-    );
+    assert_eq!(run.value, ["2", "4", "2"]);
     assert!(!fs::exists("/var/tmp/a").unwrap());
 }
 

@@ -175,3 +175,25 @@ fn fault_before_a_file_change_comes_before_it() {
     };
     assert_eq!(["kill", "pause", "power off"].map(files_after), [[1, 2], [1, 2], [0, 2]]);
 }
+
+#[test]
+fn function_finds_the_libraries_that_the_test_has_loaded() {
+    require!();
+    if std::env::var_os("CHILD").is_some() {
+        let print = Program::function(|| print!("{}", std::env::var("LD_LIBRARY_PATH").unwrap()));
+        let run = sim().run(async |sim| {
+            let print = print.clone();
+            sim.client("app", async move |env| print.output(&env).await).await
+        });
+        return assert_eq!(run.value, std::env::var("CHILD").unwrap());
+    }
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
+    let library = maps.split_whitespace().find(|word| word.contains("/libgcc_s")).unwrap();
+    std::fs::copy(library, directory.path().join("libgcc_s.so.1")).unwrap();
+    let used = directory.path().to_str().unwrap();
+    let mut child =
+        crate::rerun("function::function_finds_the_libraries_that_the_test_has_loaded", used);
+    let output = child.env("LD_LIBRARY_PATH", format!("/var/tmp:{used}")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}

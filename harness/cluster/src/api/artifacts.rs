@@ -7,12 +7,14 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use harness_sim::Captured;
 use harness_sim::posix::unsimulated;
 use pcap_file::DataLink;
 use pcap_file::pcapng::PcapNgWriter;
-use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
+use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPacketOption};
 use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
 use pcap_file::pcapng::blocks::name_resolution::{Ipv4Record, NameResolutionBlock, Record};
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
 
 use crate::hosts::machines::machines;
 use crate::hosts::units::units;
@@ -70,13 +72,15 @@ fn write_packets(path: &Path) -> Result<(), Box<dyn Error>> {
         records: records.collect(),
         options: Vec::new(),
     })?;
-    for (timestamp, bytes) in world().take_packets() {
+    for Captured { at: timestamp, bytes, remark } in world().take_packets() {
         writer.write_pcapng_block(EnhancedPacketBlock {
             interface_id: 0,
             timestamp,
             original_len: bytes.len() as u32,
             data: bytes.into(),
-            options: Vec::new(),
+            options: Vec::from_iter(
+                remark.map(|text| EnhancedPacketOption::Common(CommonOption::Comment(text.into()))),
+            ),
         })?;
     }
     Ok(writer.into_inner().flush()?)

@@ -14,10 +14,11 @@ use tokio::time::{sleep, timeout};
 use super::builder::Builder;
 use super::sim::{KEPT_EVENTS, Sim};
 use super::{artifacts, wiring};
+use crate::faults::random::random_chaos;
+use crate::faults::real_files::real_files;
 use crate::hosts::clients;
 use crate::hosts::launch::{check_settings, start_test_process};
 use crate::hosts::units::units;
-use crate::hosts::variables::variables;
 use crate::hosts::waits::describe_waits;
 use crate::model::error::Result;
 use crate::model::naming::{TEST_HOST, process_label, spare_host};
@@ -57,7 +58,8 @@ impl Builder {
             print_uncaptured(line);
         }
         print_warnings(&transcript.warnings);
-        match (result, pinned.and_then(|schedule| trace.missing_fault(schedule))) {
+        let missing = pinned.and_then(|schedule| trace.missing_fault(schedule));
+        match (result, missing.or(transcript.gap.clone())) {
             (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
             (Err(message), _) | (_, Some(message)) => Err(Failure::new(seed, message, &transcript)),
         }
@@ -122,9 +124,9 @@ impl Builder {
         let config = harness_sim::Config::new(seed)
             .preemption(own.preemption)
             .simulate_libc(own.simulates_os)
+            .epoch(own.start)
             .separate_pods()
             .on_stall(stall_handler(seed, own.cpu_limit, replay.to_owned()));
-        let config = own.start.into_iter().fold(config, harness_sim::Config::epoch);
         let spares = (0..own.max_hosts).map(|index| MachineSpec::new(spare_host(index)));
         self.machines().into_iter().chain(spares).fold(config, harness_sim::Config::machine)
     }
@@ -140,7 +142,7 @@ impl Builder {
             fail(message.to_owned());
         });
         let start = async {
-            start_test_process().await?;
+            start_test_process(real_files()).await?;
             self.start_servers().await
         };
         let main = async {
@@ -194,7 +196,6 @@ fn fail_for_lack_of_time(limit: Duration) {
 fn transcribe(replay: String) -> Transcript {
     #[cfg(feature = "kubernetes")]
     diagnosis::log_pod_problems();
-    variables().warn_of_unread();
     let lines = report().lines().into_iter().filter(|line| line.shown == Shown::Always);
     let snapshot = lines.map(|line| line.text + "\n").collect();
 
@@ -212,6 +213,8 @@ fn transcribe(replay: String) -> Transcript {
         snapshot,
         timeline: details,
         warnings: report().warnings(),
+        gap: report().gap(),
+        has_chaos_effect: random_chaos().has_effect(),
         artifacts: None,
         replay,
         prints_on_panic: false,

@@ -97,7 +97,7 @@ impl Builder {
         self
     }
 
-    /// Makes a [search](Self::search) start no further run after this much real time, except for
+    /// Makes a [search](Self::search) end its runs after this much real time, except for
     /// three that confirm a failure. Its summary or report then says so. By default, there is no limit.
     ///
     /// With a limit, the machine's speed decides which runs are tried.

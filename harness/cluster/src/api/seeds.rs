@@ -5,9 +5,13 @@ use harness_sim::chance;
 use super::builder::Builder;
 use super::sim::Sim;
 use crate::model::error::Result;
-use crate::model::outcome::{Failure, Run, not_deterministic};
+use crate::model::outcome::{Failure, Run, different_notes, inconclusive, not_deterministic};
 use crate::runner::settings::{first_seed, number_from_env, test_command};
 use crate::runner::threads::run_until_failure;
+use crate::search::driver::replay::requested_schedule;
+
+const NOTHING_INJECTED: &str = "no fault of `chaos` had an effect in any seed. Call it before the target does its \
+                                work, allow kinds that can affect the target, or use more seeds or `search`";
 
 impl Builder {
     /// Starts the cluster, and runs `test` once it is ready. The run ends when `test` returns.
@@ -23,12 +27,16 @@ impl Builder {
     ///
     /// # Errors
     /// The run failed.
+    #[track_caller]
     pub fn try_run<T: Send>(
         &self,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Run<T>, Failure> {
-        let seed = first_seed(&self.config);
-        let mut run = self.execute(seed, replay_command()(seed), &test)?;
+        let mut builder = self.clone();
+        let requested = requested_schedule();
+        let seed = requested.as_ref().and_then(|it| it.seed).unwrap_or(first_seed(&self.config));
+        builder.config.schedule = requested.or(builder.config.schedule);
+        let mut run = builder.execute(seed, replay_command()(seed), &test)?;
         run.transcript.prints_on_panic = true;
         Ok(run)
     }
@@ -39,7 +47,7 @@ impl Builder {
     /// `ANATOMY_SEED` replaces the seeds with a single one, and `ANATOMY_JOBS` limits the threads.
     ///
     /// # Panics
-    /// If a run [fails](Failure), or there are no seeds.
+    /// If a run [fails](Failure), if [chaos](Sim::chaos) had no effect in any seed, or if there are no seeds.
     #[track_caller]
     pub fn sweep<T: Send>(
         &self,
@@ -69,8 +77,14 @@ impl Builder {
         let seeds = [first].into_iter().chain(seeds.take_while(|_| only.is_none()));
         let results = chance::ignore(|| run_until_failure(seeds, execute, Result::is_err));
         let runs: Vec<_> = results.into_iter().collect::<Result<_, _>>()?;
+        let mut effects = runs.iter().filter_map(|run| run.transcript.has_chaos_effect).peekable();
+        if only.is_none() && effects.peek().is_some() && !effects.any(|has_effect| has_effect) {
+            return Err(Failure::new(first, inconclusive(NOTHING_INJECTED), &runs[0].transcript));
+        }
         let difference = match execute(first) {
-            Ok(again) if again.to_string() != runs[0].to_string() => "different notes".to_owned(),
+            Ok(again) if again.to_string() != runs[0].to_string() => {
+                different_notes(&runs[0].to_string(), &again.to_string())
+            }
             Ok(again) if again.digest != runs[0].digest => "different network traffic".to_owned(),
             Ok(_) => return Ok(runs),
             Err(failure) => format!("a failure ({})", failure.message),

@@ -8,6 +8,7 @@ use crate::faults::active::{Faults, faults};
 use crate::faults::datagrams::{self, Datagrams};
 use crate::faults::network;
 use crate::faults::random::{RandomChaos, random_chaos};
+use crate::faults::real_files::RealFiles;
 use crate::hosts::clients::Clients;
 use crate::hosts::machines::Machines;
 use crate::hosts::names::Names;
@@ -43,6 +44,7 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     state::add(Clients::default());
     state::add(Faults::new(on_power_loss));
     state::add(Datagrams::default());
+    state::add(RealFiles::default());
     state::add(directory);
     #[cfg(feature = "programs")]
     state::add(Programs::default());

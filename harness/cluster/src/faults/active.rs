@@ -103,6 +103,14 @@ impl Faults {
         !entries.is_empty()
     }
 
+    pub(super) fn is_active(&self, fault: ActiveFault) -> bool {
+        self.active.borrow().contains_key(&fault.entry)
+    }
+
+    pub(super) fn any_is_active(&self) -> bool {
+        !self.active.borrow().is_empty()
+    }
+
     /// Returns what `select` makes of each active fault, the oldest first.
     pub(super) fn matching<T>(&self, select: impl Fn(&Lasting) -> Option<T>) -> Vec<(EntryId, T)> {
         let active = self.active.borrow();

@@ -6,6 +6,7 @@ use harness_sim::Fault;
 
 use super::active::{ActiveFault, faults};
 use super::places::Scoped;
+use super::real_files::{Reach, real_files};
 use crate::hosts::target::Target;
 use crate::state::report::Shown;
 
@@ -17,15 +18,35 @@ pub(crate) fn clock_skew(shown: Shown, target: Target, seconds: f64) -> ActiveFa
 
 pub(crate) fn slow_disk(shown: Shown, target: Target, delay: Duration) -> ActiveFault {
     let name = format!("{delay:?} disk delay");
-    on_hosts(shown, &name, target, move |machine| Fault::SlowDisk { machine, by: delay })
+    on_disks(shown, &name, target, Reach::Disk, move |machine| Fault::SlowDisk {
+        machine,
+        by: delay,
+    })
 }
 
 pub(crate) fn full_disk(shown: Shown, target: Target) -> ActiveFault {
-    on_hosts(shown, "full disk", target, |machine| Fault::FullDisk { machine })
+    on_disks(shown, "full disk", target, Reach::Errors, |machine| Fault::FullDisk { machine })
 }
 
 pub(crate) fn failing_disk(shown: Shown, target: Target) -> ActiveFault {
-    on_hosts(shown, "failing disk", target, |machine| Fault::FailingDisk { machine })
+    on_disks(shown, "failing disk", target, Reach::Errors, |machine| Fault::FailingDisk { machine })
+}
+
+fn on_disks(
+    shown: Shown,
+    name: &str,
+    target: Target,
+    reach: Reach,
+    fault: impl Fn(String) -> Fault + 'static,
+) -> ActiveFault {
+    let fault = on_hosts(shown, name, target.clone(), fault);
+    // Chaos only allows an error, whereas the test expects the one that it has asked for.
+    real_files().add_threat(
+        fault,
+        target,
+        if shown == Shown::Always { reach } else { Reach::Disk },
+    );
+    fault
 }
 
 fn on_hosts(

@@ -6,6 +6,7 @@
 //! | `network`, `datagrams`, `machine`, `process` | one function for each fault that a test can inject |
 //! | `victim` | injects one [`Action`](crate::model::kinds::Action) through those functions, and undoes it |
 //! | `random` | chaos without a schedule |
+//! | `real_files` | notices a run that depends on files which no fault can reach |
 
 pub(crate) mod active;
 pub(crate) mod datagrams;
@@ -14,4 +15,5 @@ pub(crate) mod network;
 mod places;
 pub(crate) mod process;
 pub(crate) mod random;
+pub(crate) mod real_files;
 pub(crate) mod victim;

@@ -10,12 +10,14 @@ use send_wrapper::SendWrapper;
 use tokio::time::timeout;
 
 use super::active::{Undo, faults};
+use super::real_files::real_files;
 use crate::hosts::machines::machines;
 use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::model::naming::TEST_HOST;
+use crate::model::schedule::Damage;
 use crate::state::report::{Effect, Shown, report};
 use crate::state::{config, world};
 
@@ -67,6 +69,7 @@ pub(crate) fn request_stop(process: &Process) {
             "{label} is killed at once, because it does not await `Env::terminated`. \
              `tokio::signal` receives `SIGTERM` only in a `Program::function`"
         );
+        report().add_caveat(format!("Before that, {text}."));
         // tokio installs its handler only once, so later users of the signal are invisible.
         if user_code().has_signal_handler.get() {
             report().warn(text);
@@ -95,7 +98,7 @@ pub(crate) fn power_off(shown: Shown, target: &Target) {
             "the power loss of {host} has not closed its connections: a peer that only waits for a reply \
              needs a timeout or TCP keepalive"
         ));
-        if config().schedule.as_ref().is_some_and(|schedule| schedule.loses_all_writes) {
+        if config().schedule.as_ref().is_some_and(|schedule| schedule.damage == Some(Damage::All)) {
             world().power_off_without_tearing(host);
         } else {
             world().power_off(host);
@@ -103,15 +106,7 @@ pub(crate) fn power_off(shown: Shown, target: &Target) {
     }
     report().log(shown, format!("power off {target}"), Effect::Known(!hosts.is_empty()));
     (faults().on_power_loss)(&hosts);
-    for host in hosts {
-        let writers = world().take_unsynced_writers(&host);
-        if writers.into_iter().any(|process| user_code().runs_in(process)) {
-            report().warn(format!(
-                "the power loss of {host} spares its unsynced writes through `std::fs`, so a missing `fsync` \
-                 goes unnoticed. Run it with `Program::function`, or use `env.disk()`"
-            ));
-        }
-    }
+    hosts.iter().for_each(|host| real_files().on_power_loss(host));
 }
 
 pub(crate) fn power_on(shown: Shown, target: &Target) {
@@ -208,9 +203,8 @@ fn pause_unit(unit: &Rc<Unit>) -> bool {
 fn kill_unit(unit: &Rc<Unit>) -> bool {
     let was_alive = unit.process().is_alive();
     // A host that is waiting for its restart stays down too.
-    let was_restarting = unit.has_returned_an_error()
-        && units().restarts_on_error(unit)
-        && !unit.is_stopping.replace(true);
+    let was_restarting =
+        unit.has_returned_an_error() && units().restarts(unit) && !unit.is_stopping.replace(true);
     world().kill(&unit.process());
     was_alive || was_restarting
 }

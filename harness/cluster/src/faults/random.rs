@@ -1,4 +1,7 @@
 //! Random faults, drawn from the seed.
+//!
+//! Most tests take milliseconds, so the first fault does not wait for a gap. It starts at once, or at one of the
+//! target's calls.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -22,6 +25,8 @@ use crate::state::report::{EntryId, report};
 use crate::state::{self, config, world};
 
 const GAP: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(10);
+/// The share of first faults that start at once. Nothing else reaches a target that makes no call.
+const IMMEDIATE: f64 = 0.2;
 /// Half of the faults are shorter than typical lease and election timeouts, and half can outlast them.
 const SHORT: Range<Duration> = Duration::from_millis(100)..Duration::from_secs(5);
 const LONG: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(45);
@@ -30,17 +35,22 @@ const LONG: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(45);
 pub(crate) struct RandomChaos {
     /// The number of `chaos` calls so far, which keys their random streams.
     calls: Cell<u64>,
-    waiters: RefCell<Vec<RequestWaiter>>,
+    waiters: RefCell<Vec<Waiter>>,
+    /// The entries of the faults so far.
+    injected: RefCell<Vec<EntryId>>,
 }
 
 pub(crate) fn random_chaos() -> Rc<RandomChaos> {
     state::get()
 }
 
-/// Chaos that is waiting for a request, to disturb it.
-struct RequestWaiter {
+/// Chaos that is waiting for a call.
+struct Waiter {
     programs: Target,
-    sender: oneshot::Sender<Request>,
+    needs_request: bool,
+    /// The number of such calls that it lets pass.
+    skipped: u64,
+    sender: oneshot::Sender<Option<Request>>,
 }
 
 impl RandomChaos {
@@ -51,9 +61,15 @@ impl RandomChaos {
         let current: Rc<Cell<Option<Undo>>> = Rc::default();
         let undo = current.clone();
         let (inject_forever, task) = abortable(async move {
+            let mut trigger = Some(wait_for_first(&target, &mut rng).await);
             loop {
-                sleep(rng.duration(GAP)).await;
-                let Some(injected) = inject(&target, &kinds, &mut rng).await else { continue };
+                if trigger.is_none() {
+                    sleep(rng.duration(GAP)).await;
+                }
+                let request = trigger.take().flatten();
+                let Some(injected) = inject(&target, &kinds, request, &mut rng).await else {
+                    continue;
+                };
                 undo.set(Some(injected));
                 report().mark_effective(entry);
                 let [short, long] = fault_lengths();
@@ -72,14 +88,33 @@ impl RandomChaos {
     pub fn on_io(&self, event: &IoEvent) {
         let mut waiters = self.waiters.borrow_mut();
         waiters.retain(|waiter| !waiter.sender.is_closed());
-        if let Some(index) = waiters
-            .iter()
-            .position(|waiter| Victim::of_process(&waiter.programs, event.process).is_some())
-            && let Some(request) = Request::of(event)
-        {
-            _ = waiters.remove(index).sender.send(request);
+        let is_due = |waiter: &mut Waiter| {
+            let counts = Victim::of_process(&waiter.programs, event.process).is_some()
+                && (!waiter.needs_request || Request::of(event).is_some());
+            let is_due = counts && waiter.skipped == 0;
+            waiter.skipped = waiter.skipped.saturating_sub(counts.into());
+            is_due
+        };
+        if let Some(index) = waiters.iter_mut().position(is_due) {
+            _ = waiters.remove(index).sender.send(Request::of(event));
         }
     }
+
+    /// Returns whether a fault has had an effect, or `None` if there has been no random chaos.
+    pub fn has_effect(&self) -> Option<bool> {
+        let has_effect = || self.injected.borrow().iter().any(|entry| report().has_effect(*entry));
+        (self.calls.get() > 0).then(has_effect)
+    }
+}
+
+/// Returns the request at which the first fault starts, if that is its moment.
+async fn wait_for_first(target: &Target, rng: &mut Rng) -> Option<Request> {
+    if rng.chance(IMMEDIATE) {
+        return None;
+    }
+    // A third of the draws skip no call, half at most one, and a tenth more than 17.
+    let skipped = 2_000_000 / (1 + rng.below(1_000_000)) - 2;
+    timeout(rng.duration(GAP), next_call(target.clone(), false, skipped)).await.ok()?
 }
 
 fn fault_lengths() -> [Range<Duration>; 2] {
@@ -89,7 +124,13 @@ fn fault_lengths() -> [Range<Duration>; 2] {
     [start..middle, middle..end]
 }
 
-async fn inject(target: &Target, kinds: &[Chaos], rng: &mut Rng) -> Option<Undo> {
+/// `request` is one that has just been sent or received.
+async fn inject(
+    target: &Target,
+    kinds: &[Chaos],
+    request: Option<Request>,
+    rng: &mut Rng,
+) -> Option<Undo> {
     let hosts = target.hosts();
     let (host, &kind) = rng.pick(&hosts).zip(rng.pick(kinds))?;
     let victims = Victim::all_on(target, host);
@@ -101,12 +142,13 @@ async fn inject(target: &Target, kinds: &[Chaos], rng: &mut Rng) -> Option<Undo>
         Victim { programs, ..victims.first()?.clone() }
     };
     let request = match kind {
-        Chaos::LostReply | Chaos::ConnectionReset => {
-            Some(next_request(victim.programs.clone()).await?)
+        Chaos::LostReply | Chaos::ConnectionReset if request.is_none() => {
+            Some(timeout(GAP.end, next_call(victim.programs.clone(), true, 0)).await.ok()??)
         }
-        _ => None,
+        _ => request,
     };
     let injection = Injection { request, ..draw_parameters(kind, &victim.host, rng) };
+    random_chaos().injected.borrow_mut().push(report().next_entry());
     Some(victim.inject(injection))
 }
 
@@ -134,8 +176,8 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
     injection
 }
 
-async fn next_request(programs: Target) -> Option<Request> {
+async fn next_call(programs: Target, needs_request: bool, skipped: u64) -> Option<Request> {
     let (sender, request) = oneshot::channel();
-    random_chaos().waiters.borrow_mut().push(RequestWaiter { programs, sender });
-    timeout(GAP.end, request).await.ok()?.ok()
+    random_chaos().waiters.borrow_mut().push(Waiter { programs, needs_request, skipped, sender });
+    request.await.ok()?
 }

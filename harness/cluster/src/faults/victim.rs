@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 
-use super::active::Undo;
+use super::active::{ActiveFault, Undo};
 use super::{datagrams, machine, network, process};
 use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
@@ -134,7 +134,8 @@ impl Victim {
             Action::FailLookups => network::dns_failure(SHOWN, own),
             Action::Duplicate => datagrams::duplicate(SHOWN, own),
             Action::Reorder => datagrams::reorder(SHOWN, own),
-            Action::FillDisk => return fill_disk(host.into()),
+            Action::FillDisk => return break_disk(host.into(), machine::full_disk),
+            Action::FailDisk => return break_disk(host.into(), machine::failing_disk),
         };
         Box::new(move || fault.end())
     }
@@ -149,8 +150,8 @@ fn lose_reply(Request { client, server }: Request) -> Undo {
     })
 }
 
-fn fill_disk(host: Target) -> Undo {
-    let fault = machine::full_disk(SHOWN, host.clone());
+fn break_disk(host: Target, begin: fn(Shown, Target) -> ActiveFault) -> Undo {
+    let fault = begin(SHOWN, host.clone());
     Box::new(move || {
         fault.end();
         // A simulated server such as etcd exits when it cannot write.

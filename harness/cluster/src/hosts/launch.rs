@@ -12,10 +12,12 @@ use send_wrapper::SendWrapper;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
+use super::disk_errors::DiskErrors;
 use super::machines::machines;
 use super::names::names;
-use super::system::SimSystem;
+use super::system::{Observer, SimSystem};
 use super::target::target_names;
+use super::unit::Unit;
 use super::units::units;
 use super::user_code::user_code;
 use super::variables::variables;
@@ -47,13 +49,13 @@ pub(crate) enum Address {
 }
 
 /// Starts the process that owns the test's sockets.
-pub(crate) async fn start_test_process() -> Result {
+pub(crate) async fn start_test_process(observer: Rc<dyn Observer>) -> Result {
     let (sender, env) = oneshot::channel();
     let process = world().start(TEST_HOST, TEST_HOST, async |env| {
         _ = sender.send(env);
         pending().await
     });
-    world().set_system(SimSystem::new(process.id));
+    world().set_system(SimSystem::new(process.id, observer));
     apply_variations(&process);
     _ = user_code().test_process.set(process);
     let env = env.await?;
@@ -125,10 +127,14 @@ async fn run_user_code(main: OnceMain, env: Env) -> Result<(), String> {
     if let Some(unit) = units().caller() {
         variables().list(&unit);
     }
+    let disk_errors = DiskErrors::from_now(&env.identity().machine);
     let Err(error) = LocalSet::new().run_until(main(env)).await else { return Ok(()) };
-    if world().is_caller_dead()
-        || units().caller().is_some_and(|unit| units().restarts_on_error(&unit))
-    {
+    let restarts = |unit: Rc<Unit>| {
+        // Exiting is the right response to a disk that does not work.
+        unit.has_met_disk_error.set(!unit.is_client() && disk_errors.have_occurred());
+        units().restarts(&unit)
+    };
+    if world().is_caller_dead() || units().caller().is_some_and(restarts) {
         return Err(error.message().to_owned());
     }
     fail(format!("{label} returned an error: {}", error.report()));

@@ -5,7 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | `machines`, `services` | the hosts, and what Kubernetes adds to them |
-//! | `user_code`, `unit`, `units` | the programs, and their supervision |
+//! | `disk_errors`, `user_code`, `unit`, `units` | the programs, and their supervision |
 //! | `target` | selects hosts and programs by name |
 //! | `names`, `variables` | DNS and the environment |
 //! | `system`, `net` | serve unchanged code, and code that uses an `Env` |
@@ -13,6 +13,7 @@
 //! | `waits` | explains a test that does not end |
 
 pub(crate) mod clients;
+pub(crate) mod disk_errors;
 pub(crate) mod launch;
 pub(crate) mod machines;
 pub(crate) mod names;

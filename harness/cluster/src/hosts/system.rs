@@ -1,6 +1,6 @@
 //! Answers what unchanged code asks of the operating system: names, routes, variables and mounts.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::ffi::{CStr, CString};
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use harness_sim::ProcessId;
-use harness_sim::posix::{Lookup, System, Variable};
+use harness_sim::posix::{FileCall, Lookup, System, Variable};
 
 use super::names::names;
 use super::services::services;
@@ -32,6 +32,15 @@ const HIDDEN_VARIABLES: [&str; 7] = [
     "KUBERNETES_SERVICE_PORT",
 ];
 
+/// What the faults, which are in a higher layer, need to learn about unchanged code.
+pub(crate) trait Observer {
+    fn on_file_change(&self, call: FileCall<'_>, path: &Path, follows_another: bool);
+    fn on_file_sync(&self, path: &Path);
+    fn on_file_read(&self, path: &Path, is_listing: bool);
+    /// Returns whether a lasting fault or chaos is active.
+    fn has_faults(&self) -> bool;
+}
+
 /// It outlives the run's state, because destructors still make calls.
 pub(super) struct SimSystem {
     test_process: ProcessId,
@@ -39,17 +48,20 @@ pub(super) struct SimSystem {
     all_mounts: Rc<RefCell<Vec<Mount>>>,
     /// Keeps the values that `getenv` has returned.
     values: RefCell<BTreeSet<Rc<CStr>>>,
-    has_warned_of_sharing: Cell<bool>,
+    /// Describes the first use of a socket by another host.
+    sharing: OnceCell<String>,
+    observer: Rc<dyn Observer>,
 }
 
 impl SimSystem {
-    pub fn new(test_process: ProcessId) -> Self {
+    pub fn new(test_process: ProcessId, observer: Rc<dyn Observer>) -> Self {
         SimSystem {
             test_process,
             directory: directory(),
             all_mounts: units().mounts.clone(),
             values: RefCell::default(),
-            has_warned_of_sharing: false.into(),
+            sharing: OnceCell::new(),
+            observer,
         }
     }
 
@@ -145,13 +157,44 @@ impl System for SimSystem {
             code.env_of(owner)
         };
         let is_foreign = owner_env.is_none_or(|env| env.ip() != user_env.ip());
+        if !is_foreign {
+            return;
+        }
         // The response wakes the borrower in turn, so only the first report has the right direction.
-        if is_foreign && !self.has_warned_of_sharing.replace(true) {
+        let text = self.sharing.get_or_init(|| {
             let [user, owner] = [user, owner].map(|process| units().label(process));
-            report().warn(format!(
+            format!(
                 "{user} sends data through a socket of {owner}, so it bypasses {user}'s network faults; \
                  look for a static or shared client"
-            ));
+            )
+        });
+        report().warn(text.clone());
+        if self.observer.has_faults() {
+            report().add_gap(text.clone());
+        }
+    }
+
+    fn on_file_change(&self, call: FileCall<'_>, path: &Path, follows_another: bool) {
+        if state::is_active() {
+            self.observer.on_file_change(call, path, follows_another);
+        }
+    }
+
+    fn on_file_sync(&self, path: &Path) {
+        if state::is_active() {
+            self.observer.on_file_sync(path);
+        }
+    }
+
+    fn on_file_read(&self, path: &Path, is_listing: bool) {
+        if state::is_active() {
+            self.observer.on_file_read(path, is_listing);
+        }
+    }
+
+    fn on_variable_listing(&self) {
+        if let Some(variables) = state::find::<Variables>() {
+            variables.refuse_listing(units().caller().as_deref());
         }
     }
 }

@@ -1,6 +1,7 @@
 //! A unit: a program that faults can select.
 
 use std::cell::{Cell, RefCell};
+use std::time::Duration;
 
 use harness_sim::{Exit, Process};
 
@@ -16,6 +17,10 @@ pub(crate) struct Unit {
     pub pod: Option<Pod>,
     /// Whether the test has asked the latest process to stop.
     pub is_stopping: Cell<bool>,
+    /// Whether the latest process has returned an error after a fault had failed a call on its disk.
+    pub(super) has_met_disk_error: Cell<bool>,
+    /// The longest wait for its disk before the next start.
+    pub(super) patience: Cell<Duration>,
     pub(super) process: RefCell<Process>,
     /// `None` for a client, which runs once, and for a pod, which its kubelet restarts.
     pub(super) launch: Option<Box<dyn Fn() -> Process>>,
@@ -28,6 +33,8 @@ impl Unit {
             name: name.to_owned(),
             pod,
             is_stopping: Cell::new(false),
+            has_met_disk_error: Cell::new(false),
+            patience: Cell::default(),
             process: process.into(),
             launch: None,
         }

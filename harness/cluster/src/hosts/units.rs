@@ -9,6 +9,7 @@ use harness_sim::{Exit, Process, ProcessId};
 use send_wrapper::SendWrapper;
 use tokio::time::sleep;
 
+use super::disk_errors;
 use super::machines::machines;
 use super::unit::Unit;
 use super::user_code::user_code;
@@ -17,7 +18,7 @@ use crate::model::pod::Mount;
 use crate::state::report::{fail, report};
 use crate::state::{self, world};
 
-pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Units {
@@ -66,6 +67,7 @@ impl Units {
         let Some(launch) = unit.launch.as_ref().filter(|_| can_start) else { return false };
         unit.process.replace(launch());
         unit.is_stopping.set(false);
+        unit.has_met_disk_error.set(false);
         self.supervise(unit);
         true
     }
@@ -76,6 +78,11 @@ impl Units {
 
     pub fn restarts_on_error(&self, unit: &Unit) -> bool {
         !unit.is_client() && self.restarted.borrow().iter().any(|name| unit.belongs_to(name))
+    }
+
+    /// Returns whether a unit starts again after the error that it has returned.
+    pub fn restarts(&self, unit: &Unit) -> bool {
+        unit.has_met_disk_error.get() || self.restarts_on_error(unit)
     }
 
     pub(super) fn restarted_names(&self) -> Vec<String> {
@@ -150,9 +157,16 @@ async fn await_exit(process: Process) {
         Exit::Returned(_) if unit.is_stopping.get() => {}
         // A simulated server can also stop by itself, for example when its disk fails.
         Exit::Returned(Err(error)) => {
-            report().note(format!("{} exited: {error}", unit.label()));
-            if units().restarts_on_error(&unit) {
-                sleep(RESTART_DELAY).await;
+            if unit.has_met_disk_error.get() && !units().restarts_on_error(&unit) {
+                let label = unit.label();
+                report().detail(format!(
+                    "{label} exited after a disk error, and starts again: {error}"
+                ));
+            } else {
+                report().note(format!("{} exited: {error}", unit.label()));
+            }
+            if units().restarts(&unit) {
+                delay_restart(&unit).await;
                 if unit.process().id == process.id && !unit.is_stopping.get() {
                     units().relaunch(&unit);
                 }
@@ -165,4 +179,15 @@ async fn await_exit(process: Process) {
         Exit::Unsupported(why) => fail(format!("{label}: {why}")),
         Exit::Returned(Ok(())) | Exit::Killed | Exit::PowerLost => {}
     }
+}
+
+/// Each start can cost a recovery, so a unit waits ever longer while its disk stays broken.
+async fn delay_restart(unit: &Unit) {
+    let mut waited = Duration::ZERO;
+    while waited.is_zero() || (waited < unit.patience.get() && disk_errors::is_broken(&unit.host)) {
+        sleep(RESTART_DELAY).await;
+        waited += RESTART_DELAY;
+    }
+    let is_broken = disk_errors::is_broken(&unit.host);
+    unit.patience.set(if is_broken { waited * 4 } else { Duration::ZERO });
 }

@@ -20,6 +20,8 @@ pub(crate) struct UserCode {
     drivers: RefCell<BTreeSet<ProcessId>>,
     /// Whether any of them has waited for `SIGTERM` through the C library.
     pub has_signal_handler: Cell<bool>,
+    /// Whether a real program has printed more than the events keep.
+    pub has_lost_lines: Cell<bool>,
 }
 
 pub(crate) fn user_code() -> Rc<UserCode> {

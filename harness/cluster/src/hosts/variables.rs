@@ -1,17 +1,17 @@
 //! The environment variables of hosts and pods.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use harness_sim::fork;
 
 use super::services::services;
-use super::target::{Target, target_names};
+use super::target::Target;
 use super::unit::Unit;
 use crate::model::naming::TEST_HOST;
 use crate::model::pod::Pod;
 use crate::state::directory::directory;
-use crate::state::report::{fail, report};
+use crate::state::report::{fail, fail_as_inconclusive};
 use crate::state::{self, config, world};
 
 #[derive(Default)]
@@ -29,8 +29,6 @@ struct Assignment {
     owner: String,
     name: String,
     value: String,
-    /// Whether its owner has been able to see it.
-    is_seen: Cell<bool>,
 }
 
 impl Variables {
@@ -42,7 +40,6 @@ impl Variables {
             owner: owner.to_owned(),
             name: name.to_owned(),
             value,
-            is_seen: false.into(),
         });
         for unit in Target::from(owner).units() {
             self.list(&unit);
@@ -64,10 +61,9 @@ impl Variables {
     /// Returns all variables that a manifest or the test gives a host or pod.
     pub fn of(&self, unit: &Unit) -> Vec<(String, String)> {
         let mut variables = unit.pod.as_ref().map(|pod| pod.variables.clone()).unwrap_or_default();
-        for Assignment { owner, name, value, is_seen } in self.assignments.borrow().iter() {
+        for Assignment { owner, name, value } in self.assignments.borrow().iter() {
             if unit.belongs_to(owner) {
                 variables.insert(name.clone(), value.clone());
-                is_seen.set(true);
             }
         }
         Vec::from_iter(variables)
@@ -80,7 +76,6 @@ impl Variables {
         if let Some(found) =
             assignments.iter().rfind(|set| set.name == name && is_owner(&set.owner))
         {
-            found.is_seen.set(true);
             return Some(found.value.clone());
         }
         let pod = unit.and_then(|unit| unit.pod.as_ref());
@@ -96,17 +91,18 @@ impl Variables {
         self.assignments.borrow().iter().map(|assignment| assignment.owner.clone()).collect()
     }
 
-    pub fn warn_of_unread(&self) {
-        let assignments = self.assignments.borrow();
-        for Assignment { owner, name, .. } in assignments.iter() {
-            let mut same =
-                assignments.iter().filter(|other| (&other.owner, &other.name) == (owner, name));
-            if !same.any(|assignment| assignment.is_seen.get()) && target_names().contains(owner) {
-                report().warn(format!(
-                    "{owner} has not read {name}. `std::env::vars`, which config and figment use, lists it only \
-                     for hosts under `search`, and in a `Program::function`"
-                ));
-            }
+    /// Fails a run without a process of its own, if the caller lists variables and has some that the list lacks.
+    pub(super) fn refuse_listing(&self, unit: Option<&Unit>) {
+        let Some(unit) = unit else { return };
+        let mut names = Vec::from_iter(self.of(unit).into_iter().map(|(name, _)| name));
+        names.sort_by_key(|name| name.contains("_SERVICE_") || name.contains("_PORT"));
+        if let Some(name) = names.first() {
+            fail_as_inconclusive(&format!(
+                "{} has called `std::env::vars`, as the config and figment crates do, but `run` and `sweep` cannot \
+                 list its own variables there, such as {name}. Use `search`, with `.schedule(\"no faults\")` for \
+                 a single run, or `Program::function`",
+                unit.label()
+            ));
         }
     }
 }

@@ -7,6 +7,9 @@ use harness_env::WallTime;
 
 use super::schedule::Schedule;
 
+/// 1 January 2027. It is fixed, so that a seed repeats, and recent, so that real certificates are valid.
+const DEFAULT_START: i64 = 1_798_761_600;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Config {
     pub seed: u64,
@@ -16,7 +19,7 @@ pub(crate) struct Config {
     pub shuffles_tasks: bool,
     pub simulates_os: bool,
     pub allows_unknown_names: bool,
-    pub start: Option<WallTime>,
+    pub start: WallTime,
     pub budget: usize,
     pub cpu_limit: Duration,
     /// If set, it replaces random chaos.
@@ -37,7 +40,7 @@ impl Default for Config {
             shuffles_tasks: true,
             simulates_os: true,
             allows_unknown_names: false,
-            start: None,
+            start: WallTime::from_unix(DEFAULT_START),
             budget: 500,
             cpu_limit: Duration::from_secs(10),
             schedule: None,

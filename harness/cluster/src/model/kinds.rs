@@ -128,6 +128,8 @@ kinds! {
     Terminate { Terminate "terminate" Traits { pair_cost: 2, ..STOP } }
     /// Makes a host's disk writes fail for lack of space.
     FullDisk { FillDisk "fill the disk of" DISK }
+    /// Makes a host's disk fail with I/O errors. A program loses the data of a failed sync.
+    FailingDisk { FailDisk "fail the disk of" Traits { pair_cost: 1, ..DISK } }
 }
 
 #[test]

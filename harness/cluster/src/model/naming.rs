@@ -2,6 +2,8 @@
 
 /// The host of the test's own connections.
 pub(crate) const TEST_HOST: &str = "test";
+/// The longest label in DNS. Linux has a similar limit for the whole name of a host.
+const NAME_MAX: usize = 63;
 
 pub(crate) fn spare_host(index: usize) -> String {
     format!("spare host {index}")
@@ -22,5 +24,9 @@ pub(crate) fn check_name(name: &str) {
     assert!(
         is_valid,
         "invalid name {name:?}: start with a letter, and use only a-z, 0-9, `-`, `_` and `.`"
+    );
+    assert!(
+        name.len() <= NAME_MAX && name.split('.').all(|label| !label.is_empty()),
+        "invalid name {name:?}: use at most {NAME_MAX} characters, and a dot only between others"
     );
 }

@@ -46,8 +46,9 @@ impl<T: fmt::Debug> fmt::Debug for Run<T> {
 /// - the test, a host or a pod returned an error;
 /// - any task panicked, even if the panic was caught;
 /// - a fault or a connection used an unknown name;
-/// - a host made a call that cannot be simulated, such as starting a thread; or
-/// - the [time limit](crate::Builder::time_limit) passed, or a busy loop stopped virtual time.
+/// - a host made a call that cannot be simulated, such as starting a thread;
+/// - the [time limit](crate::Builder::time_limit) passed, or a busy loop stopped virtual time; or
+/// - it was *inconclusive*: its verdict depends on something that is not simulated. The message says so first.
 ///
 /// `Display` prints the reason, the faults and the messages around them, the last log lines and the replay command.
 #[non_exhaustive]
@@ -108,6 +109,10 @@ pub(crate) struct Transcript {
     /// The faults, notes and last log lines, with their times.
     pub timeline: String,
     pub warnings: Vec<String>,
+    /// Why a pass would mean nothing.
+    pub gap: Option<String>,
+    /// Whether a fault of random chaos has had an effect. `None` without random chaos.
+    pub has_chaos_effect: Option<bool>,
     /// A line that says where the artifacts are.
     pub artifacts: Option<String>,
     pub replay: String,
@@ -126,6 +131,20 @@ impl Drop for Transcript {
         if self.prints_on_panic && std::thread::panicking() {
             eprintln!("\n{}", self.details());
         }
+    }
+}
+
+/// Returns the message of a test that depends on something that is not simulated. `reason` has a remedy.
+pub(crate) fn inconclusive(reason: &str) -> String {
+    format!("inconclusive: {reason}")
+}
+
+/// Says how the notes of a second run differ.
+pub(crate) fn different_notes(first: &str, second: &str) -> String {
+    let [first, second] = [first, second].map(|notes| notes.lines().chain(["nothing"]));
+    match first.zip(second).find(|(first, second)| first != second) {
+        Some((first, second)) => format!("different notes ({second}, after {first} in the first)"),
+        None => "different notes".to_owned(),
     }
 }
 

@@ -13,7 +13,6 @@ const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
 /// Pins of 0.6.0 can have this item. It describes what every kill does.
 const STOP_AT_AWAITS: &str = "stop at the next await";
-const LOSE_ALL_WRITES: &str = "lose all unsynced writes";
 const AT_START: &str = "at the start of chaos";
 const DURING_PREVIOUS: &str = "during the previous fault";
 
@@ -32,10 +31,32 @@ pub struct Schedule {
     pub(crate) faults: Vec<Fault>,
     pub(crate) splits_reads: bool,
     pub(crate) yields_at_locks: bool,
-    /// Whether a power loss leaves no part of an unsynced write. Otherwise the seed decides.
-    pub(crate) loses_all_writes: bool,
+    /// Without it, a real program loses all unsynced changes, unless the schedule has a seed. Otherwise the seed decides.
+    pub(crate) damage: Option<Damage>,
     /// `None` for the builder's seed.
     pub(crate) seed: Option<u64>,
+}
+
+/// What the power losses of a run do to unsynced changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) enum Damage {
+    All,
+    Data,
+    Torn,
+    Zeros,
+}
+
+impl Damage {
+    pub const ALL: [Damage; 4] = [Damage::All, Damage::Data, Damage::Torn, Damage::Zeros];
+
+    fn words(self) -> &'static str {
+        match self {
+            Damage::All => "lose all unsynced writes",
+            Damage::Data => "keep names without their data",
+            Damage::Torn => "tear unsynced writes",
+            Damage::Zeros => "leave zeros in appended data",
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,6 +69,8 @@ pub(crate) struct Fault {
     pub moment: Moment,
     /// Only calls whose message has all of these words count for the moment.
     pub words: Vec<String>,
+    /// Only calls on this file count for the moment. A `*` stands for any text.
+    pub file: Option<String>,
     /// Zero for a reset, and for a killed pod, because its kubelet decides.
     pub duration: Duration,
 }
@@ -66,6 +89,8 @@ pub(crate) enum Call {
     WriteTo(String),
     ReadFrom(String),
     Sync,
+    /// The same calls as `Sync`, before they have made anything durable.
+    DuringSync,
     /// The fault comes before this call.
     FileChange,
     /// The same calls as `FileChange`. Async code can only be stopped after one.
@@ -84,7 +109,7 @@ impl Schedule {
         let mut items = Vec::from_iter(self.faults.iter().map(Fault::to_string));
         items.extend(self.splits_reads.then(|| SPLIT_READS.to_owned()));
         items.extend(self.yields_at_locks.then(|| YIELD_AT_LOCKS.to_owned()));
-        items.extend(self.loses_all_writes.then(|| LOSE_ALL_WRITES.to_owned()));
+        items.extend(self.damage.map(|damage| damage.words().to_owned()));
         items.extend(self.seed.map(|seed| format!("seed {seed}")));
         if items.is_empty() { vec![EMPTY.to_owned()] } else { items }
     }
@@ -94,11 +119,12 @@ impl Schedule {
     }
 
     fn add_item(&mut self, item: &str) -> Option<()> {
+        let damage = Damage::ALL.into_iter().find(|damage| damage.words() == item);
         match (item, item.strip_prefix("seed ")) {
             (EMPTY | STOP_AT_AWAITS, _) => {}
             (SPLIT_READS, _) => self.splits_reads = true,
             (YIELD_AT_LOCKS, _) => self.yields_at_locks = true,
-            (LOSE_ALL_WRITES, _) => self.loses_all_writes = true,
+            _ if damage.is_some() => self.damage = damage,
             (_, Some(seed)) => self.seed = Some(seed.parse().ok()?),
             (_, None) => self.faults.push(parse_fault(item)?),
         }
@@ -121,10 +147,13 @@ impl Display for Fault {
         match &self.moment {
             Moment::Time(Duration::ZERO) => f.write_str(AT_START)?,
             Moment::Time(time) => write!(f, "after {} of chaos", duration_text(*time))?,
-            Moment::Call(nth, call @ (Call::FileChange | Call::Lookup)) => {
-                write!(f, "before its {} {call}", ordinal(*nth))?
-            }
-            Moment::Call(nth, call) => write!(f, "after its {} {call}", ordinal(*nth))?,
+            Moment::Call(nth, call) => write!(
+                f,
+                "{} its {} {}",
+                call.timing(),
+                ordinal(*nth),
+                call.of(self.file.as_deref())
+            )?,
             Moment::DuringPrevious => f.write_str(DURING_PREVIOUS)?,
         }
         if !self.words.is_empty() {
@@ -138,12 +167,32 @@ impl Display for Fault {
     }
 }
 
+impl Call {
+    /// Returns when a fault comes, relative to the call.
+    fn timing(&self) -> &'static str {
+        match self {
+            Call::FileChange | Call::Lookup => "before",
+            Call::DuringSync => "during",
+            _ => "after",
+        }
+    }
+
+    /// Names such a call on a file.
+    pub fn of(&self, file: Option<&str>) -> String {
+        match (self, file) {
+            (Call::FileChange | Call::AfterFileChange, Some(file)) => format!("change of {file}"),
+            (_, Some(file)) => format!("{self} of {file}"),
+            (_, None) => self.to_string(),
+        }
+    }
+}
+
 impl Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Call::WriteTo(peer) => write!(f, "write to {peer}"),
             Call::ReadFrom(peer) => write!(f, "read from {peer}"),
-            Call::Sync => f.write_str("sync"),
+            Call::Sync | Call::DuringSync => f.write_str("sync"),
             Call::FileChange | Call::AfterFileChange => f.write_str("file change"),
             Call::Lookup => f.write_str("name lookup"),
         }
@@ -215,23 +264,34 @@ fn parse_fault(text: &str) -> Option<Fault> {
         (Some(expected), [word, peer, rest @ ..]) if *word == expected => (Some(*peer), rest),
         (Some(_), _) => return None,
     };
-    let (moment, words) = match rest {
-        ["after", "its", _, _, _, _, "containing", words @ ..] if !words.is_empty() => {
-            (&rest[..6], words)
+    let (moment, words, file) = match *rest {
+        ["after", "its", _, _, _, _, "containing", ref words @ ..] if !words.is_empty() => {
+            (rest[..6].to_vec(), words, None)
         }
-        _ => (rest, &[][..]),
+        [timing, "its", nth, "change", "of", file] => {
+            (vec![timing, "its", nth, "file", "change"], &[][..], Some(file))
+        }
+        [_, "its", _, "sync", "of", file] => (rest[..4].to_vec(), &[][..], Some(file)),
+        _ => (rest.to_vec(), &[][..], None),
     };
     Some(Fault {
         action,
         victim: victim.join(" "),
         peer: peer.map(str::to_owned),
-        moment: parse_moment(moment)?,
+        moment: parse_moment(&moment)?,
         words: words.iter().map(|word| (*word).to_owned()).collect(),
+        file: file.map(str::to_owned),
         duration: parse_duration(duration)?,
     })
     .filter(|fault| {
         fault.words.iter().all(|word| word.chars().all(|letter| letter.is_ascii_alphabetic()))
+            && fault.file.as_ref().is_none_or(|file| file.chars().all(fits_file_name))
     })
+}
+
+/// Returns whether a schedule can have this character in the name of a file. It also appears in a shell's quotes.
+pub(crate) fn fits_file_name(letter: char) -> bool {
+    letter.is_alphanumeric() || "*/._-+=@%~:".contains(letter)
 }
 
 fn parse_moment(words: &[&str]) -> Option<Moment> {
@@ -239,6 +299,7 @@ fn parse_moment(words: &[&str]) -> Option<Moment> {
         ["after", "its", nth, "write", "to", peer] => (nth, Call::WriteTo(peer.to_owned())),
         ["after", "its", nth, "read", "from", peer] => (nth, Call::ReadFrom(peer.to_owned())),
         ["after", "its", nth, "sync"] => (nth, Call::Sync),
+        ["during", "its", nth, "sync"] => (nth, Call::DuringSync),
         ["before", "its", nth, "file", "change"] => (nth, Call::FileChange),
         ["after", "its", nth, "file", "change"] => (nth, Call::AfterFileChange),
         ["before", "its", nth, "name", "lookup"] => (nth, Call::Lookup),
@@ -265,6 +326,10 @@ mod tests {
 
     use super::*;
 
+    fn has_peer(call: &Call) -> bool {
+        matches!(call, Call::WriteTo(_) | Call::ReadFrom(_) | Call::Lookup)
+    }
+
     fn faults() -> impl Strategy<Value = Fault> {
         let names = || {
             select(&["a", "on", "after", "containing", "web#2", "db.eu-1"][..])
@@ -275,6 +340,7 @@ mod tests {
             names().prop_map(Call::WriteTo),
             names().prop_map(Call::ReadFrom),
             Just(Call::Sync),
+            Just(Call::DuringSync),
             Just(Call::FileChange),
             Just(Call::AfterFileChange),
             Just(Call::Lookup)
@@ -286,8 +352,10 @@ mod tests {
         ];
         let victims = prop_oneof![names(), Just("etcd on etcd-2".to_owned())];
         let words = select(&["", "COMMIT", "POST for containing"][..]);
-        (select(Action::ALL), victims, names(), moments, words, durations()).prop_map(
-            |(action, victim, peer, moment, words, duration)| {
+        let files = prop::option::of(select(&["of", "wal/*.log", "."][..]));
+        (select(Action::ALL), victims, names(), moments, words, files, durations()).prop_map(
+            |(action, victim, peer, moment, words, file, duration)| {
+                let has_file = matches!(&moment, Moment::Call(_, call) if !has_peer(call));
                 let has_message =
                     matches!(moment, Moment::Call(_, Call::WriteTo(_) | Call::ReadFrom(_)));
                 let words =
@@ -298,6 +366,7 @@ mod tests {
                     peer: action.traits().peer_word.map(|_| peer),
                     moment,
                     words,
+                    file: file.filter(|_| has_file).map(str::to_owned),
                     duration,
                 }
             },
@@ -312,10 +381,10 @@ mod tests {
             faults in prop::collection::vec(faults(), 0..4),
             splits_reads: bool,
             yields_at_locks: bool,
-            loses_all_writes: bool,
+            damage in prop::option::of(select(&Damage::ALL[..])),
             seed: Option<u64>,
         ) {
-            let schedule = Schedule { faults, splits_reads, yields_at_locks, loses_all_writes, seed };
+            let schedule = Schedule { faults, splits_reads, yields_at_locks, damage, seed };
             let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
             for text in [schedule.to_string(), schedule.one_line(), pasted] {
                 prop_assert_eq!(text.parse(), Ok(schedule.clone()));
@@ -336,6 +405,8 @@ mod tests {
             "partition a after its 1st sync",
             "kill a after its 1st sync containing COMMIT",
             "kill a after its 1st read from b containing",
+            "kill a during its 1st change of b",
+            "kill a after its 1st sync of it's",
         ] {
             assert_eq!(item.parse::<Schedule>(), Err(InvalidSchedule { item: item.to_owned() }));
         }

@@ -62,6 +62,17 @@ impl Directory {
         std::os::unix::fs::symlink(disk.path(), old)
     }
 
+    /// Returns the name of a file in pins and reports. It leaves out what differs between runs and machines.
+    pub fn shorten(&self, path: &Path) -> String {
+        let short = match self.root.get().and_then(|root| path.strip_prefix(root).ok()) {
+            // The first two parts name a host or a volume.
+            Some(own) => own.iter().skip(2).collect(),
+            None if path.is_absolute() => path.file_name().unwrap_or_default().into(),
+            None => path.to_owned(),
+        };
+        if short.as_os_str().is_empty() { ".".to_owned() } else { short.display().to_string() }
+    }
+
     pub fn contains(&self, path: &Path) -> bool {
         self.root.get().is_some_and(|root| path.starts_with(root))
     }

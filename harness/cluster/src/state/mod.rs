@@ -7,6 +7,7 @@
 //! No part is borrowed across an `await` or a call into the user's code.
 
 pub(crate) mod directory;
+mod folding;
 pub(crate) mod journal;
 pub(crate) mod report;
 pub(crate) mod retry;

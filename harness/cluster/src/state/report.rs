@@ -9,6 +9,7 @@ use harness_sim::{FaultId, FaultReport};
 use tokio::sync::Notify;
 
 use super::journal::journal;
+use crate::model::outcome::inconclusive;
 use crate::state::{self, world};
 
 /// A run keeps this many different warnings.
@@ -24,6 +25,10 @@ pub(crate) struct Report {
     hints: RefCell<BTreeSet<String>>,
     /// A hint that matters only if a wait runs out of time.
     timeout_hint: Cell<Option<String>>,
+    /// The first reason why a pass would mean nothing. A failure still counts.
+    gap: OnceCell<String>,
+    /// The first difference from a real system that can have caused a failure. A pass still counts.
+    caveat: OnceCell<String>,
     failure: OnceCell<String>,
     has_failed: Notify,
 }
@@ -39,6 +44,11 @@ pub(crate) fn fail(message: String) {
         _ = report.failure.set(message);
         report.has_failed.notify_one();
     }
+}
+
+/// Ends the run, because neither a pass nor a failure would mean anything.
+pub(crate) fn fail_as_inconclusive(reason: &str) {
+    fail(inconclusive(reason));
 }
 
 /// An entry's position in the report. It also identifies the fault that the entry announces.
@@ -171,8 +181,25 @@ impl Report {
         }
     }
 
+    /// Makes a pass inconclusive.
+    pub fn add_gap(&self, reason: String) {
+        _ = self.gap.set(inconclusive(&reason));
+    }
+
+    pub fn gap(&self) -> Option<String> {
+        self.gap.get().cloned()
+    }
+
+    /// Adds a sentence to the message of a later failure.
+    pub fn add_caveat(&self, text: String) {
+        if self.failure.get().is_none() {
+            _ = self.caveat.set(text);
+        }
+    }
+
     pub fn failure(&self) -> Option<String> {
-        self.failure.get().cloned()
+        let failure = self.failure.get()?;
+        Some(self.caveat.get().map_or(failure.clone(), |caveat| format!("{failure}\n{caveat}")))
     }
 
     pub async fn failed(&self) {

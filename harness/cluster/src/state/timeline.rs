@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
+use jiff::Timestamp;
 
-use super::journal::{LAST_MESSAGES, SHOWN_ENTRIES, TITLE, journal, line};
+use super::folding::fold;
+use super::journal::{LAST_MESSAGES, TITLE, journal, line};
 use super::report::{EntryId, report};
 use crate::model::message::readable_text;
-use crate::state::{self, world};
+use crate::state::{self, config, world};
 
 const SHOWN_MESSAGES: usize = 24;
 const KEPT_MESSAGES: usize = 20_000;
@@ -120,16 +122,13 @@ impl Timeline {
 
     pub fn render(&self, length: Length) -> String {
         let messages = self.messages.borrow();
-        let entries = report().lines();
-        let (omitted, selected) = match length {
-            Length::OneScreen => (entries.len().saturating_sub(SHOWN_ENTRIES), messages.select()),
-            Length::Complete => (0, Vec::from_iter(0..messages.recent.len())),
+        let (entries, selected) = match length {
+            Length::OneScreen => (fold(report().lines(), messages.first_fault), messages.select()),
+            Length::Complete => (report().lines(), Vec::from_iter(0..messages.recent.len())),
         };
-        let mut text = match omitted {
-            0 => format!("{TITLE}:\n"),
-            _ => format!("{TITLE} ({omitted} earlier ones omitted):\n"),
-        };
-        let mut entries = entries[omitted..].iter().peekable();
+        let start = Timestamp::from_nanosecond(config().start.0.into()).expect("it is before 2201");
+        let mut text = format!("{TITLE} (the date is {}):\n", start.strftime("%F"));
+        let mut entries = entries.iter().peekable();
         let mut unseen = selected.first().copied().unwrap_or_default();
         for index in selected {
             let message = &messages.recent[index];

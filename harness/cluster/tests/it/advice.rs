@@ -188,12 +188,19 @@ async fn listed_ports(sim: Sim) -> Result<[Option<String>; 2]> {
 }
 
 #[test]
-fn variable_is_listed_in_a_search_and_warned_of_elsewhere() {
+fn variable_is_listed_in_a_search_and_refused_elsewhere() {
     sim().schedule("no faults").search(async |sim| {
         assert_eq!(listed_ports(sim).await?, [Some("80".to_owned()), None]);
         Ok(())
     });
-    assert_contains(sim().run(listed_ports).warnings().join("\n"), "app has not read APP_PORT");
+    let message = sim().try_run(listed_ports).unwrap_err().message;
+    assert_contains(message, "inconclusive: app has called `std::env::vars`");
+    sim().run(async |sim| {
+        sim.set_var("app", "APP_PORT", 80);
+        assert!(sim.client("app", async |_| Ok(std::env::var("APP_PORT"))).await?.is_ok());
+        assert!(sim.client("other", async |_| Ok(std::env::vars().count())).await? > 0);
+        Ok(())
+    });
 }
 
 #[test]

@@ -170,19 +170,24 @@ fn terminated_host_runs_its_shutdown() {
 }
 
 #[test]
-fn full_disk_fails_a_write() {
-    assert_found(&sim(), "fill the disk", "no storage space", async |sim| {
-        sim.host("db", async |env| {
-            env.disk().create_dir_all("data".as_ref()).await?;
-            let log = env.disk().open("data/log".as_ref(), Open::OrCreate).await?;
-            loop {
-                sleep(secs(1)).await;
-                log.write_at(log.len().await?, b"x").await?;
-                log.sync().await?;
-            }
+fn full_and_failing_disks_fail_a_write() {
+    for (kind, fault) in [(Chaos::FullDisk, "fill the disk"), (Chaos::FailingDisk, "fail the disk")]
+    {
+        assert_found(&sim(), fault, "the write has failed", async |sim| {
+            sim.host("db", async |env| {
+                // These errors only restart the host.
+                env.disk().create_dir_all("data".as_ref()).await?;
+                let log = env.disk().open("data/log".as_ref(), Open::OrCreate).await?;
+                for offset in 0.. {
+                    sleep(secs(1)).await;
+                    log.write_at(offset, b"x").await.expect("the write has failed");
+                    log.sync().await?;
+                }
+                Ok(())
+            });
+            chaos_on(sim, "db", &[kind]).await
         });
-        chaos_on(sim, "db", &[Chaos::FullDisk]).await
-    });
+    }
 }
 
 #[test]

@@ -41,7 +41,8 @@ fn directory_survives_restarts_but_not_the_run() {
             let earlier = tokio::fs::read_to_string(&path).await.unwrap_or_default();
             Ok(tokio::fs::write(path, earlier + "x").await?)
         });
-        sleep(secs(1)).await;
+        // By then, Linux has written the file back.
+        sleep(secs(31)).await;
         sim.power_off("db");
         sim.power_on("db");
         sleep(secs(1)).await;

@@ -9,6 +9,7 @@ mod chaos_kinds;
 mod environment;
 mod etcd;
 mod faults;
+mod inconclusive;
 mod kubernetes;
 mod lines;
 mod linux;

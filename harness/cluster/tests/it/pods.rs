@@ -225,29 +225,40 @@ fn hosts_and_the_test_find_the_apiserver() {
 
 #[test]
 fn what_is_not_modelled_is_reported() {
-    const MANIFESTS: &str = "
-{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {}}}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: app}
-spec: {containers: [{name: a, image: app, args: [-v], workingDir: /, prots: [], readinessProbe: {exec: {command: [ls]}}}]}
-";
-    let run = |image| {
+    let run_with = |image, container: &str, others: &str| {
+        let pod = "apiVersion: v1, kind: Pod, metadata: {name: app, labels: {a: b}}";
+        let manifests = format!(
+            "{others}\n---\n{{{pod}, spec: {{containers: [{{name: a, image: app, {container}}}]}}}}"
+        );
         sim().nodes(1).try_run(async move |sim| {
             sim.image(image, echo);
-            sim.kubectl().apply(MANIFESTS).await?;
+            sim.kubectl().apply(&manifests).await?;
             sleep(secs(15)).await;
             Ok(())
         })
     };
-    insta::assert_snapshot!(run("app").unwrap().warnings().join("\n"), @r#"
-    the NetworkPolicy deny is not enforced; use `partition` to block traffic
-    app: Pod in version "v1" cannot be handled as a Pod: strict decoding error: unknown field "spec.containers[0].prots"
+    let policy = |selector| {
+        let kind = "apiVersion: networking.k8s.io/v1, kind: NetworkPolicy";
+        format!("{{{kind}, metadata: {{name: deny}}, spec: {{podSelector: {{{selector}}}}}}}")
+    };
+    let run = |image| run_with(image, "args: [-v], workingDir: /", &policy("matchLabels: {a: c}"));
+    insta::assert_snapshot!(run("app").unwrap().warnings().join("\n"), @r"
     the function for app does not receive its container's arguments
     the function for app does not run in its `workingDir`
-    the Readiness command `ls` is not run, and counts as successful
-    "#);
+    ");
+    for (container, others, expected) in [
+        ("", policy(""), "inconclusive: the NetworkPolicy deny selects app#1"),
+        ("", policy("matchLabels: {a: b}"), "inconclusive: the NetworkPolicy deny selects app#1"),
+        ("prots: []", String::new(), "unknown field \"spec.containers[0].prots\""),
+        (
+            "readinessProbe: {exec: {command: [ls]}}",
+            String::new(),
+            "cannot run the Readiness command `ls`",
+        ),
+    ] {
+        let message = run_with("app", container, &others).unwrap_err().message;
+        assert!(message.contains(expected), "{message}");
+    }
     assert!(run("ap").unwrap_err().message.contains("no container has run the image \"ap\""));
 }
 

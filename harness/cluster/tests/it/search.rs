@@ -196,7 +196,7 @@ fn truncated_file_is_found_unless_it_is_renamed_into_place() {
         })
     };
     let schedule = search("state").unwrap_err().schedule().to_string();
-    assert_eq!(schedule, "kill db before its 2nd file change, for 500ms");
+    assert_eq!(schedule, "kill db before its 2nd change of state, for 500ms");
     assert_eq!(search("state.new").unwrap().runs, 30);
 }
 

@@ -122,7 +122,7 @@ fn report_shows_the_messages_around_the_fault() {
     let report = search.unwrap_err().to_string();
     let timeline = report.split("\n\n").find(|part| part.starts_with("faults and notes"));
     insta::assert_snapshot!(timeline.expect(&report), @r#"
-    faults and notes:
+    faults and notes (the date is 2027-01-01):
         0.000s chaos on bank
         0.002s   test -> bank: charge tea
         0.003s bank: 1st read from test containing charge tea

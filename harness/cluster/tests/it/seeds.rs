@@ -63,7 +63,7 @@ fn report_of_the_first_failing_seed() {
     let expected = "\
 REASON
 
-faults and notes:
+faults and notes (the date is 2027-01-01):
     1.000s web returned, which stops its tasks
     2.000s kill web (no effect)
     2.000s end of the run

@@ -13,7 +13,7 @@ use tonic::transport::{Endpoint, Server};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use crate::lines::{call, echo, retry};
-use crate::secs;
+use crate::{millis, secs};
 
 /// The port is below the ephemeral range, because the test closure briefly needs the real one.
 async fn backend() -> Result {
@@ -238,10 +238,10 @@ fn name_may_appear_later_if_the_test_allows_it() {
 }
 
 #[test]
-fn shared_client_gives_a_warning() {
+fn shared_client_gives_a_warning_or_with_faults_no_verdict() {
     let new_client = || Client::builder(TokioExecutor::new()).build_http::<String>();
-    for is_shared in [false, true] {
-        let runs = sim().sweep(0..8, async |sim| {
+    for (is_shared, has_fault) in [(false, false), (false, true), (true, false), (true, true)] {
+        let runs = sim().try_sweep(0..8, async |sim| {
             sim.host("web", async |_| {
                 Ok(axum::serve(TcpListener::bind("0.0.0.0:80").await?, axum::Router::new()).await?)
             });
@@ -252,11 +252,16 @@ fn shared_client_gives_a_warning() {
                     client.get("http://web/".parse()?).await?;
                     pending().await
                 });
+                has_fault.then(|| sim.latency(name, "web", millis(10)));
                 sleep(secs(1)).await;
             }
             Ok(())
         });
-        for warnings in runs.iter().map(|run| run.warnings()) {
+        if is_shared && has_fault {
+            assert!(runs.unwrap_err().message.starts_with("inconclusive: bob sends data"));
+            continue;
+        }
+        for warnings in runs.unwrap().iter().map(|run| run.warnings()) {
             assert_eq!(warnings.len(), usize::from(is_shared), "{warnings:?}");
             assert!(
                 warnings.iter().all(|it| it.starts_with("bob sends data through a socket of ann"))

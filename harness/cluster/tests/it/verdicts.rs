@@ -80,7 +80,7 @@ fn killed_host_does_not_persist_an_empty_temporary_file() {
         Ok(())
     }
     for is_in_job in [false, true] {
-        sim().budget(20).search(async |sim| {
+        let search = sim().budget(20).try_search(async |sim| {
             fs::write(sim.dir("db").join("state"), "[0]")?;
             sim.host("db", async move |_| {
                 let directory = sim.dir("db");
@@ -95,19 +95,26 @@ fn killed_host_does_not_persist_an_empty_temporary_file() {
             });
             disturb(sim, "db", Chaos::Kill).await
         });
+        // A run that fails would be reported in place of this.
+        match search {
+            Ok(_) => assert!(is_in_job),
+            Err(failure) => {
+                assert_contains(failure.message, "inconclusive: db reads state, but a kill")
+            }
+        }
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn run_that_waits_for_the_lock_of_a_killed_job_is_left_out() {
+fn run_that_waits_for_the_lock_of_a_killed_job_is_inconclusive() {
     struct Store(Arc<Mutex<File>>);
     impl Drop for Store {
         fn drop(&mut self) {
             _ = self.0.lock().map(|file| file.sync_all());
         }
     }
-    let search = sim().budget(8).cpu_limit(secs(1)).search(async |sim| {
+    let search = sim().budget(8).cpu_limit(secs(1)).try_search(async |sim| {
         sim.host("db", async move |_| {
             let store = Store(Arc::new(File::create(sim.dir("db").join("log"))?.into()));
             sleep(secs(1)).await;
@@ -117,7 +124,7 @@ fn run_that_waits_for_the_lock_of_a_killed_job_is_left_out() {
         });
         disturb(sim, "db", Chaos::Kill).await
     });
-    assert_contains(search, "left out: runs that got stuck after a fault had stopped a");
+    assert_contains(search.unwrap_err().message, "inconclusive: a run got stuck after a fault");
 }
 
 #[test]
@@ -161,9 +168,9 @@ fn socket_of_an_earlier_run_does_not_close_another() {
 }
 
 #[test]
-fn power_loss_warns_if_it_spares_an_unsynced_file() {
-    let warnings = |syncs: bool| {
-        let run = sim().run(async |sim| {
+fn power_loss_that_spares_an_unsynced_file_is_inconclusive() {
+    let run = |syncs: bool| {
+        sim().try_run(async |sim| {
             sim.host("db", async move |_| {
                 let mut file = File::create(sim.dir("db").join("log"))?;
                 file.write_all(b"x")?;
@@ -174,29 +181,11 @@ fn power_loss_warns_if_it_spares_an_unsynced_file() {
             });
             sleep(millis(10)).await;
             sim.power_off("db");
-            Ok(())
-        });
-        run.warnings().join("\n")
+            Ok(fs::read(sim.dir("db").join("log"))?)
+        })
     };
-    assert_contains(warnings(false), "spares its unsynced writes through `std::fs`");
-    assert_eq!(warnings(true), "");
-}
-
-#[test]
-fn search_prints_the_warning_about_unsynced_files() {
-    if is_child() {
-        sim().budget(10).search(async |sim| {
-            sim.host("db", async move |_| {
-                tokio::fs::write(sim.dir("db").join("order"), "paid").await?;
-                pending().await
-            });
-            disturb(sim, "db", Chaos::PowerLoss).await
-        });
-        return;
-    }
-    let output = rerun("verdicts::search_prints_the_warning_about_unsynced_files").output();
-    let text = String::from_utf8(output.unwrap().stderr).unwrap();
-    assert_contains(text, "warning: the power loss of db spares its unsynced writes");
+    assert_contains(run(false).unwrap_err().message, "inconclusive: the test reads log");
+    assert_eq!(run(true).unwrap().value, b"x");
 }
 
 async fn unsynced_append(sim: Sim) -> Result {

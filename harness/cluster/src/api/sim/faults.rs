@@ -6,10 +6,12 @@ use super::Sim;
 use crate::api::wiring::observe_io;
 use crate::faults::active::{ActiveFault, faults};
 use crate::faults::random::random_chaos;
+use crate::faults::real_files::real_files;
 use crate::faults::{datagrams, machine, network, process};
 use crate::hosts::target::{Target, checked};
 use crate::model::kinds::Chaos;
 use crate::search::injector::injector;
+use crate::state::config;
 use crate::state::report::Shown::Always;
 use crate::state::report::{Effect, report};
 
@@ -17,8 +19,9 @@ use crate::state::report::{Effect, report};
 impl Sim {
     /// Injects random faults in the background, one at a time, each on one host or pod of `target`.
     ///
-    /// A fault [lasts](crate::Builder::fault_durations) up to 45 s, and the next one follows 1 to 10 s later. Call this method again
-    /// to let faults overlap. The individual faults appear in a failure report, but not in snapshots.
+    /// The first fault starts at once or at one of the target's first calls. A fault [lasts](crate::Builder::fault_durations) up to
+    /// 45 s, and the next one follows 1 to 10 s later. Call this method again to let faults overlap.
+    /// The individual faults appear in a failure report, but not in snapshots.
     ///
     /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
     /// is ended, and the search chooses the faults.
@@ -34,10 +37,16 @@ impl Sim {
             report().log(Always, format!("chaos on {target}"), Effect::Known(injector.is_some()));
         observe_io();
         let stop = match injector {
-            Some(injector) => injector.open_window(entry, target, kinds),
-            None => random_chaos().start(entry, target, kinds.to_vec()),
+            Some(injector) => injector.open_window(entry, target.clone(), kinds),
+            None => random_chaos().start(entry, target.clone(), kinds.to_vec()),
         };
-        faults().add_chaos(entry, stop)
+        let chaos = faults().add_chaos(entry, stop);
+        // A pin asks only for its own faults.
+        let has_faults = config().schedule.as_ref().is_some_and(|it| it.fault_count() > 0);
+        if !(has_faults && config().detail.is_replay) {
+            real_files().add_chaos(chaos, target, kinds);
+        }
+        chaos
     }
 
     /// Ends all faults: stops chaos, repairs the network, disks and clocks, restores power, resumes
@@ -191,8 +200,9 @@ impl Sim {
 
 /// # Clock and disk faults
 ///
-/// Disk faults affect etcd, real programs and [`Env::disk`](crate::Env::disk), but not `std::fs` in a
-/// [host](Sim::host).
+/// Disk faults affect etcd, real programs and [`Env::disk`](crate::Env::disk). A host or pod that exits after
+/// such an error starts again. They cannot reach `std::fs` in a [host](Sim::host), and a run that depends on that
+/// is [inconclusive](crate::Failure).
 impl Sim {
     /// Shifts `SystemTime` on hosts. A negative value sets it back. `Instant` is not affected.
     #[track_caller]
@@ -208,13 +218,13 @@ impl Sim {
         machine::slow_disk(Always, checked(target), delay)
     }
 
-    /// Makes disk writes fail for lack of space.
+    /// Makes disk writes fail for lack of space. A real program's first write can succeed in part.
     #[track_caller]
     pub fn full_disk(self, target: impl Into<Target>) -> ActiveFault {
         machine::full_disk(Always, checked(target))
     }
 
-    /// Makes every disk operation fail with an I/O error.
+    /// Makes disk operations fail with an I/O error. A real program loses the data of a failed sync.
     #[track_caller]
     pub fn failing_disk(self, target: impl Into<Target>) -> ActiveFault {
         machine::failing_disk(Always, checked(target))

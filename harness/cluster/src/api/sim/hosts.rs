@@ -76,7 +76,8 @@ impl Sim {
         clients::start(host, main).wait()
     }
 
-    /// Restarts a host or pod when it returns an error, instead of failing the test. A panic still fails it.
+    /// Restarts a host or pod when it returns an error, instead of failing the test. A panic still fails it,
+    /// unless it ends a real program. So does a crash, such as a segmentation fault.
     ///
     /// `name` is a host, a Service or an image, and can be added later. A host starts again after one
     /// second, and a pod after its kubelet's back-off.
@@ -89,7 +90,7 @@ impl Sim {
     ///
     /// `std::env::var` sees the variable. `std::env::vars` lists it in a real program, and in a host
     /// under [`search`](crate::Builder::search); other runs share that list with other tests, and
-    /// warn if the variable is never read. A function inherits all other variables from the test
+    /// fail if the host asks for it. A function inherits all other variables from the test
     /// process, except for proxy and Kubernetes settings.
     ///
     /// # Panics
@@ -103,7 +104,8 @@ impl Sim {
     /// survives the host's restarts. The test can fill it before it adds the host.
     ///
     /// On a host with a real program, this is the program's `/data`. Otherwise a power loss does not
-    /// damage the files, and disk faults do not affect them.
+    /// damage the files, and disk faults do not affect them, so a run that depends on that is
+    /// [inconclusive](crate::Failure).
     ///
     /// The path differs between runs, so keep it out of notes and messages.
     ///

@@ -53,12 +53,17 @@ impl Sim {
     /// Returns the `tracing` events at INFO and above so far, from the simulated servers and your code.
     ///
     /// # Panics
-    /// If your code has logged more than 200,000 events, because the list would be incomplete.
+    /// If your code has logged more than 200,000 events, or a program has printed a line above 1 MiB,
+    /// because the list would be incomplete.
     #[track_caller]
     pub fn events(self) -> Vec<Event> {
         assert!(
             !world().has_dropped_logs(),
             "the run has logged more than {KEPT_EVENTS} events, and has not kept them all"
+        );
+        assert!(
+            !user_code().has_lost_lines.get(),
+            "a program has printed a line above 1 MiB, or more than {KEPT_EVENTS} lines at once; use `Program::output`"
         );
         world().events()
     }

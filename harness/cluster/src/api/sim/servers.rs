@@ -65,7 +65,7 @@ impl Sim {
     /// Unless the simulation has Kubernetes 1.35 with a node, and [`simulate_os`](crate::Builder::simulate_os) is on.
     #[track_caller]
     pub fn image(self, name: &str, main: impl AsyncFn(Env) -> Result + 'static) {
-        image::add(name, erase(main), false);
+        image::add(name, erase(main), None);
     }
 
     /// Like [`image`](Self::image), for a real program.

@@ -28,10 +28,21 @@ impl Replay {
 
     #[track_caller]
     pub fn requested(&self) -> Option<Schedule> {
-        let text = std::env::var_os("ANATOMY_SCHEDULE").filter(|text| !text.is_empty())?;
         let is_selected = number_from_env("ANATOMY_SEARCH").unwrap_or(1) == self.number;
-        is_selected.then_some(parse(&text.to_string_lossy()))
+        from_variable().filter(|_| is_selected)
     }
+}
+
+/// Returns the schedule for a single run, unless the user has meant it for a certain search.
+#[track_caller]
+pub(crate) fn requested_schedule() -> Option<Schedule> {
+    from_variable().filter(|_| number_from_env::<usize>("ANATOMY_SEARCH").is_none())
+}
+
+#[track_caller]
+fn from_variable() -> Option<Schedule> {
+    let text = std::env::var_os("ANATOMY_SCHEDULE").filter(|text| !text.is_empty())?;
+    Some(parse(&text.to_string_lossy()))
 }
 
 #[track_caller]

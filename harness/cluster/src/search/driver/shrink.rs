@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use super::stages::Task;
-use super::trial::{Executor, Trial};
+use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
-use crate::model::schedule::{Fault, Moment, Schedule};
+use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::whole_millis;
 
 pub(super) struct Failing {
@@ -21,14 +21,15 @@ pub(super) fn shrink(
     task: &Task,
     mut best: Failing,
     is_wanted: &(dyn Fn(&Trial) -> bool + Sync),
-    has_time: &(dyn Fn() -> bool + Sync),
+    deadline: Deadline,
 ) -> Failing {
     let mut passed = vec![task.baseline.clone()];
     loop {
         let mut candidates = simplifications(&best, task);
         candidates.dedup();
         candidates.retain(|candidate| *candidate != best.schedule && !passed.contains(candidate));
-        let mut trials = executor.run_until(&candidates, Detail::RESULT, is_wanted, has_time);
+        let mut trials =
+            executor.run_until(&candidates, Detail::RESULT, is_wanted, deadline, &|_| ());
         let Some(trial) = trials.pop().filter(is_wanted) else { return best };
         passed.extend(candidates.drain(..trials.len()));
         best = Failing { schedule: candidates.swap_remove(0), trial };
@@ -54,7 +55,10 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     }
     all.push(Schedule { splits_reads: false, ..schedule.clone() });
     all.push(Schedule { yields_at_locks: false, ..schedule.clone() });
-    all.push(Schedule { loses_all_writes: false, ..schedule.clone() });
+    all.push(Schedule { damage: None, ..schedule.clone() });
+    if matches!(schedule.damage, Some(Damage::Torn | Damage::Zeros)) {
+        all.push(Schedule { damage: Some(Damage::Data), ..schedule.clone() });
+    }
     all.push(Schedule { seed: task.baseline.seed, ..schedule.clone() });
     for index in 0..count {
         let mut shorter = schedule.clone();
@@ -65,7 +69,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
 }
 
 impl Failing {
-    /// Returns the schedule as a user should pin it: tied to the words of its messages.
+    /// Returns the schedule as a user should pin it: tied to the words of its messages, and to its files.
     pub fn to_pin(&self, executor: &Executor<'_>, task: &Task) -> Schedule {
         let anchor =
             |trial: &Trial, index: usize| trial.trace.starts.get(index)?.as_ref()?.anchor.clone();

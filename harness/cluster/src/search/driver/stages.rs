@@ -4,8 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,9 +12,9 @@ use super::plan::singles::Singles;
 use super::plan::{Passed, Plan, combinations, random};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
-use super::trial::{Executor, Trial};
+use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
-use crate::model::outcome::not_deterministic;
+use crate::model::outcome::{inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
 use crate::search::shared::durations::Durations;
 use crate::search::shared::trace::Trace;
@@ -33,6 +32,10 @@ const TINY_BUDGET: usize = 5;
 
 const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
                                 before the target does its work, and allow at least 2 runs";
+const OUT_OF_TIME: &str =
+    "the search was stopped early by `real_time_limit`, before a fault had an effect; raise it";
+const STUCK: &str = "a run got stuck after a fault had stopped a `spawn_blocking` job, which keeps its locks. \
+                     Run its host with `Program::function`";
 
 pub(super) struct Task {
     /// If set, only this schedule runs.
@@ -66,15 +69,12 @@ struct Searcher<'a> {
     executor: &'a Executor<'a>,
     task: &'a Task,
     outcome: Outcome,
-    deadline: Option<Instant>,
+    deadline: Deadline,
     /// Those of the failures so far.
     symptoms: BTreeSet<String>,
     has_injected: bool,
-}
-
-#[expect(clippy::disallowed_methods, reason = "the user has asked for a limit in real time")]
-fn real_time() -> Instant {
-    Instant::now()
+    /// The first inconclusive run. It is reported only if no run fails.
+    inconclusive: Option<Failing>,
 }
 
 pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
@@ -82,40 +82,49 @@ pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
         executor,
         task,
         outcome: Outcome::default(),
-        deadline: task.real_time_limit.and_then(|limit| real_time().checked_add(limit)),
+        deadline: Deadline::after(task.real_time_limit),
         symptoms: BTreeSet::new(),
         has_injected: false,
+        inconclusive: None,
     };
     _ = if task.pinned.is_some() { searcher.replay() } else { searcher.explore() };
     searcher.outcome
 }
 
 impl Searcher<'_> {
-    fn run_first(&mut self, detail: Detail) -> Trial {
-        let trial = self.executor.run_one(self.task.first_schedule(), detail);
+    fn run_first(&mut self, detail: Detail) -> ControlFlow<(), Trial> {
+        let trial = self.run_in_time(detail)?;
         self.outcome.fingerprint = trial.fingerprint();
-        self.count(&trial);
-        trial
+        self.count(self.task.first_schedule(), &trial);
+        Continue(trial)
+    }
+
+    /// Executes the first schedule, and ends the search if the time is up.
+    fn run_in_time(&mut self, detail: Detail) -> ControlFlow<(), Trial> {
+        let schedule = self.task.first_schedule();
+        let trial = self.executor.run_before(self.deadline, schedule, detail);
+        let failure = trial.is_none().then(|| inconclusive(OUT_OF_TIME));
+        self.report(Kind::Unusable, schedule, Trial { failure, ..Trial::default() })?;
+        Continue(trial.expect("its absence has ended the search"))
     }
 
     fn replay(&mut self) -> ControlFlow<()> {
         let schedule = self.task.first_schedule();
-        let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT });
+        let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT })?;
         self.outcome.output = std::mem::take(&mut trial.output);
-        trial.failure = trial.failure.or(trial.trace.missing_fault(schedule));
+        trial.failure = trial.failure.or(trial.trace.missing_fault(schedule)).or(trial.gap.clone());
         self.report(Kind::Pinned, schedule, trial)
     }
 
     fn explore(&mut self) -> ControlFlow<()> {
         let Task { baseline: base, seed, .. } = self.task;
-        let baseline = self.run_first(Detail { has_points: true, ..Detail::REPORT });
+        let baseline = self.run_first(Detail { has_points: true, ..Detail::REPORT })?;
         self.report(Kind::Baseline, base, baseline.clone())?;
-        self.check_repeats(base, &baseline, &self.executor.run_one(base, Detail::RESULT))?;
+        let again = self.run_in_time(Detail::RESULT)?;
+        self.check_repeats(base, &baseline, &again)?;
         self.outcome.summary.baseline = baseline.trace.counts;
         self.outcome.summary.ineffective = baseline.trace.allowances.clone();
-        let actions = baseline.trace.points.iter().flat_map(|point| &point.actions);
-        self.outcome.summary.untried_kinds =
-            actions.map(|action| format!("{:?}", action.kind())).collect();
+        self.outcome.summary.untried = baseline.trace.offered.clone();
 
         let has_points = !baseline.trace.points.is_empty();
         let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
@@ -125,12 +134,17 @@ impl Searcher<'_> {
         if has_points {
             self.inject(&baseline.trace)?;
         }
-        if !self.has_injected && self.outcome.findings.is_empty() {
-            let cause = self.outcome.summary.describe_gaps();
-            let failure = Some(format!("{NOTHING_INJECTED}{cause}"));
-            self.report(Kind::Unusable, base, Trial { failure, ..baseline })?;
+        if !self.outcome.findings.is_empty() {
+            return Continue(());
         }
-        Continue(())
+        if let Some(Failing { schedule, trial }) = self.inconclusive.take() {
+            return self.report(Kind::Unusable, &schedule, trial);
+        }
+        let failure = (!self.has_injected).then(|| match self.outcome.summary.is_out_of_time {
+            true => inconclusive(OUT_OF_TIME),
+            false => format!("{NOTHING_INJECTED}{}", self.outcome.summary.describe_gaps()),
+        });
+        self.report(Kind::Unusable, base, Trial { failure, ..baseline })
     }
 
     fn inject(&mut self, baseline: &Trace) -> ControlFlow<()> {
@@ -151,7 +165,7 @@ impl Searcher<'_> {
 
         let seeds = (1..=self.remaining() as u64).map(|offset| self.task.seed.wrapping_add(offset));
         let schedules =
-            Vec::from_iter(seeds.map(|seed| random::schedule(base, baseline, durations, seed)));
+            Vec::from_iter(seeds.map(|seed| random::schedule(baseline, durations, seed)));
         self.outcome.summary.random = self.run(&schedules, Detail::RESULT)?.len();
         Continue(())
     }
@@ -175,21 +189,12 @@ impl Searcher<'_> {
         let mut traces = Vec::new();
         while traces.len() < schedules.len() && !self.outcome.summary.is_out_of_time {
             let rest = &schedules[traces.len()..];
-            let started = AtomicUsize::new(self.outcome.summary.runs);
-            let may_start = || {
-                let run = started.fetch_add(1, Ordering::Relaxed) + 1;
-                (self.executor.show_status)(format!("run {run} of {}", self.task.budget));
-                self.has_time()
-            };
-            let trials = self.executor.run_until(
-                rest,
-                detail,
-                &|trial| self.is_new_failure(trial),
-                &may_start,
-            );
+            let announce = |index| self.show_progress(index, &rest[index]);
+            let is_last = |trial: &Trial| self.is_new_failure(trial);
+            let trials = self.executor.run_until(rest, detail, &is_last, self.deadline, &announce);
             self.outcome.summary.is_out_of_time = trials.is_empty();
             for (schedule, trial) in rest.iter().zip(trials) {
-                self.count(&trial);
+                self.count(schedule, &trial);
                 if self.is_new_failure(&trial) {
                     self.investigate(Failing { schedule: schedule.clone(), trial })?;
                     traces.push(None);
@@ -201,8 +206,14 @@ impl Searcher<'_> {
         Continue(traces)
     }
 
-    fn has_time(&self) -> bool {
-        self.deadline.is_none_or(|deadline| real_time() < deadline)
+    /// It names the findings so far, because a CI job can be stopped before the search ends.
+    fn show_progress(&self, index: usize, schedule: &Schedule) {
+        let (run, budget) = (self.outcome.summary.runs + index + 1, self.task.budget);
+        let mut status = format!("run {run} of {budget} ({})", schedule.one_line());
+        for Finding { schedule, .. } in &self.outcome.findings {
+            status += &format!(", with a failure of {:?}", schedule.one_line());
+        }
+        (self.executor.show_status)(status);
     }
 
     fn is_new_failure(&self, trial: &Trial) -> bool {
@@ -213,15 +224,19 @@ impl Searcher<'_> {
     fn investigate(&mut self, failing: Failing) -> ControlFlow<()> {
         let Searcher { executor, task, .. } = *self;
         let run = self.outcome.summary.runs;
-        (executor.show_status)(format!("shrinking the failure of run {run}"));
+        (executor.show_status)(format!(
+            "shrinking the failure of run {run} ({})",
+            failing.schedule.one_line()
+        ));
         let symptom = failing.trial.symptom();
         // With `keep_going`, a failure must not shrink into one that is already known.
         let is_wanted = |trial: &Trial| match task.keeps_going {
             true => trial.symptom() == symptom,
             false => trial.symptom().is_some(),
         };
-        let minimal = shrink(executor, task, failing, &is_wanted, &|| self.has_time());
-        let kind = if self.has_time() { Kind::Found { run } } else { Kind::NotShrunk { run } };
+        let minimal = shrink(executor, task, failing, &is_wanted, self.deadline);
+        let kind =
+            if self.deadline.has_passed() { Kind::NotShrunk { run } } else { Kind::Found { run } };
         let mut schedule = minimal.to_pin(executor, task);
         let mut again = executor.run_one(&schedule, Detail::REPORT);
         if !is_wanted(&again) && schedule != minimal.schedule {
@@ -259,12 +274,16 @@ impl Searcher<'_> {
         Break(())
     }
 
-    fn count(&mut self, trial: &Trial) {
+    fn count(&mut self, schedule: &Schedule, trial: &Trial) {
+        let gap = trial.gap.clone().or(trial.is_stuck.then(|| inconclusive(STUCK)));
+        if gap.is_some() && self.inconclusive.is_none() {
+            let trial = Trial { failure: gap, ..trial.clone() };
+            self.inconclusive = Some(Failing { schedule: schedule.clone(), trial });
+        }
         let Outcome { summary, warnings, .. } = &mut self.outcome;
         summary.runs += 1;
-        summary.inconclusive += usize::from(trial.is_inconclusive);
         for allowance in trial.trace.starts.iter().flatten().flat_map(|start| &start.allowances) {
-            summary.untried_kinds.remove(&allowance.kind);
+            summary.untried.remove(allowance);
         }
         for start in trial.trace.starts.iter().flatten().filter(|start| start.has_effect) {
             self.has_injected = true;

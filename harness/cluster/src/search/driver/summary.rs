@@ -25,9 +25,8 @@ pub struct Search {
     pub(super) random: usize,
     /// The kinds of each `chaos` call that have not had an effect in any run.
     pub(super) ineffective: BTreeSet<Allowance>,
-    /// The kinds that could have had an effect, but did not get a run.
-    pub(super) untried_kinds: BTreeSet<String>,
-    pub(super) inconclusive: usize,
+    /// Those that could have had one, but did not get a run.
+    pub(super) untried: BTreeSet<Allowance>,
     pub(super) is_out_of_time: bool,
 }
 
@@ -78,15 +77,11 @@ impl Search {
             lines.push("stopped early by `real_time_limit`".to_owned());
         }
         let mut kinds = BTreeMap::<_, Vec<_>>::new();
-        for Allowance { target, kind } in &self.ineffective {
-            kinds.entry(target).or_default().push(kind.as_str());
+        for allowance @ Allowance { target, kind } in &self.ineffective {
+            let mark = if self.untried.contains(allowance) { " (not tried)" } else { "" };
+            kinds.entry(target).or_default().push(format!("{kind}{mark}"));
         }
         for (target, kinds) in kinds {
-            let mark = |kind: &&str| match self.untried_kinds.contains(*kind) {
-                true => format!("{kind} (not tried)"),
-                false => kind.to_string(),
-            };
-            let kinds = Vec::from_iter(kinds.iter().map(mark));
             lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
         }
         if self.baseline.async_changes > 0 {
@@ -94,13 +89,6 @@ impl Search {
                 "left out: crashes and pauses before file changes in async code ({} in the baseline), which stops \
                  only at an `await`; use `tokio::fs` or `Program::function`",
                 self.baseline.async_changes
-            ));
-        }
-        if self.inconclusive > 0 {
-            lines.push(format!(
-                "left out: runs that got stuck after a fault had stopped a `spawn_blocking` job ({}), which \
-                 keeps its locks; use `Program::function`",
-                self.inconclusive
             ));
         }
         lines.iter().map(|line| format!("\n  {line}")).collect()

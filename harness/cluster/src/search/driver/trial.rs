@@ -5,11 +5,13 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::time::{Duration, Instant};
 
 use harness_sim::fork::RunProcess;
 use serde::{Deserialize, Serialize};
 
 use crate::model::config::Detail;
+use crate::model::outcome::different_notes;
 use crate::model::schedule::Schedule;
 use crate::runner::settings::jobs;
 use crate::runner::stall::INCONCLUSIVE;
@@ -22,6 +24,25 @@ const OUTPUT_MAX: u64 = 16 << 20;
 
 pub(crate) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
 
+/// The end of `real_time_limit`, if there is one.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Deadline(Option<Instant>);
+
+#[expect(clippy::disallowed_methods, reason = "the user has asked for a limit in real time")]
+impl Deadline {
+    pub fn after(limit: Option<Duration>) -> Self {
+        Deadline(limit.and_then(|limit| Instant::now().checked_add(limit)))
+    }
+
+    fn remaining(self) -> Option<Duration> {
+        Some(self.0?.saturating_duration_since(Instant::now()))
+    }
+
+    pub fn has_passed(self) -> bool {
+        self.remaining().is_some_and(|time| time.is_zero())
+    }
+}
+
 /// The result of one run.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Trial {
@@ -30,13 +51,15 @@ pub(crate) struct Trial {
     pub digest: String,
     pub timeline: String,
     pub warnings: Vec<String>,
+    /// Why a pass means nothing.
+    pub gap: Option<String>,
     pub trace: Trace,
     /// What a forked run has printed.
     pub output: String,
     /// Whether its process ended early, which loses the trace.
     pub has_crashed: bool,
     /// Whether it got stuck in a way that a real system would not. That is neither a pass nor a failure.
-    pub is_inconclusive: bool,
+    pub is_stuck: bool,
 }
 
 impl Trial {
@@ -52,6 +75,7 @@ impl Trial {
             digest: digest.to_string(),
             timeline: transcript.timeline.clone(),
             warnings: transcript.warnings.clone(),
+            gap: transcript.gap.clone(),
             trace,
             ..Trial::default()
         }
@@ -65,14 +89,14 @@ impl Trial {
             failure: Some(format!("the run's process ended early ({status}){reason}")),
             timeline: journal::of_crashed_run(lines),
             has_crashed: true,
-            is_inconclusive: status.code() == Some(INCONCLUSIVE),
+            is_stuck: status.code() == Some(INCONCLUSIVE),
             ..Trial::default()
         }
     }
 
     /// Returns what tells its failure from others, or `None` if it has not failed.
     pub fn symptom(&self) -> Option<String> {
-        self.failure.as_deref().filter(|_| !self.is_inconclusive).map(without_values)
+        self.failure.as_deref().filter(|_| !self.is_stuck).map(without_values)
     }
 
     /// Identifies the case that a run has tested, unless it has crashed.
@@ -87,7 +111,7 @@ impl Trial {
             (Some(_), Some(_)) => None,
             (Some(failure), None) => Some(format!("no failure, unlike the first ({failure})")),
             (None, Some(failure)) => Some(format!("a failure ({failure})")),
-            _ if self.notes != again.notes => Some("different notes".to_owned()),
+            _ if self.notes != again.notes => Some(different_notes(&self.notes, &again.notes)),
             _ => (self.digest != again.digest).then(|| "different network traffic".to_owned()),
         }
     }
@@ -116,50 +140,52 @@ impl Executor<'_> {
     }
 
     pub fn run_one(&self, schedule: &Schedule, detail: Detail) -> Trial {
-        self.run_until(std::slice::from_ref(schedule), detail, &|_| true, &|| true).remove(0)
+        self.run_before(Deadline::default(), schedule, detail).expect("it has no deadline")
     }
 
-    /// Returns the results in order, up to and including the first that `is_last` accepts. It starts
-    /// no further run once `may_start` returns false.
+    pub fn run_before(
+        &self,
+        deadline: Deadline,
+        schedule: &Schedule,
+        detail: Detail,
+    ) -> Option<Trial> {
+        self.run_until(std::slice::from_ref(schedule), detail, &|_| true, deadline, &|_| ()).pop()
+    }
+
+    /// Returns the results in order, up to and including the first that `is_last` accepts, or until the deadline.
+    /// `announce` gets the index of each run that it waits for.
     pub fn run_until(
         &self,
         schedules: &[Schedule],
         detail: Detail,
         is_last: &(dyn Fn(&Trial) -> bool + Sync),
-        may_start: &(dyn Fn() -> bool + Sync),
+        deadline: Deadline,
+        announce: &(dyn Fn(usize) + Sync),
     ) -> Vec<Trial> {
-        let schedules = schedules.iter().take_while(|_| may_start());
-        match self.directory {
-            Some(directory) => self
-                .fork_until(schedules, detail, is_last, directory)
-                .expect("cannot execute a run"),
-            None => run_until_failure(schedules, |schedule| (self.run)(schedule, detail), is_last),
-        }
-    }
-
-    fn fork_until<'a>(
-        &self,
-        schedules: impl Iterator<Item = &'a Schedule>,
-        detail: Detail,
-        is_last: &dyn Fn(&Trial) -> bool,
-        directory: &Path,
-    ) -> io::Result<Vec<Trial>> {
+        let mut waiting = schedules.iter().enumerate().take_while(|_| !deadline.has_passed());
+        let Some(directory) = self.directory else {
+            // Nothing can end a thread.
+            let run = |(index, schedule)| {
+                announce(index);
+                (self.run)(schedule, detail)
+            };
+            return run_until_failure(waiting, run, is_last);
+        };
         let jobs = jobs();
-        let mut waiting = schedules.enumerate();
         let mut running = VecDeque::new();
         let mut trials = Vec::<Trial>::new();
         while !trials.last().is_some_and(is_last) {
             for (index, schedule) in waiting.by_ref().take(jobs - running.len()) {
-                running.push_back(self.fork(
-                    schedule,
-                    detail,
-                    &directory.join((index % jobs).to_string()),
-                )?);
+                let stem = directory.join((index % jobs).to_string());
+                running.push_back(self.fork(schedule, detail, &stem).expect("cannot start a run"));
             }
             let Some(fork) = running.pop_front() else { break };
-            trials.push(fork.finish(detail.has_report)?);
+            announce(trials.len());
+            let trial = fork.finish(detail.has_report, deadline).expect("cannot execute a run");
+            let Some(trial) = trial else { break };
+            trials.push(trial);
         }
-        Ok(trials)
+        trials
     }
 
     fn fork(&self, schedule: &Schedule, detail: Detail, stem: &Path) -> io::Result<Fork> {
@@ -187,8 +213,14 @@ impl Executor<'_> {
 }
 
 impl Fork {
-    fn finish(mut self, needs_output: bool) -> io::Result<Trial> {
-        let status = self.process.take().expect("it is finished once").wait()?;
+    fn finish(mut self, needs_output: bool, deadline: Deadline) -> io::Result<Option<Trial>> {
+        let process = self.process.take().expect("it is finished once");
+        if let Some(limit) = deadline.remaining()
+            && !process.ends_within(limit)?
+        {
+            return Ok(None);
+        }
+        let status = process.wait()?;
         let mut trial = match fs::read(&self.result) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let journal =
@@ -200,7 +232,7 @@ impl Fork {
         if needs_output {
             trial.output = tail(&self.output)?;
         }
-        Ok(trial)
+        Ok(Some(trial))
     }
 }
 

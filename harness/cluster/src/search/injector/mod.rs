@@ -132,9 +132,11 @@ impl Injector {
         {
             return;
         }
-        // A kubelet also writes real files, but only to provide volumes.
-        let is_file_change = event.is_some_and(|event| event.operation == Operation::FileChange);
-        if is_file_change && !user_code().runs_in(process) {
+        // A kubelet also writes real files, but only to provide volumes. Our etcd has its own tests of torn writes.
+        let is_for_users = |event: &IoEvent| {
+            matches!(event.operation, Operation::FileChange | Operation::SyncStart)
+        };
+        if event.is_some_and(is_for_users) && !user_code().runs_in(process) {
             return;
         }
         let victim_of = |target: &Target| Vec::from_iter(Victim::of_process(target, process));
@@ -153,18 +155,15 @@ impl Injector {
 
     fn log_call(&self, index: FaultIndex, observed: &Observed<'_>) {
         let fault = &self.get(index).fault;
+        let call = observed.call.of(fault.file.as_ref().and(observed.file.as_deref()));
         let (nth, description) = match fault.moment {
+            Moment::Call(nth, _) if fault.file.is_some() => (nth, String::new()),
             Moment::Call(nth, _) if !fault.words.is_empty() => {
                 (nth, format!(" containing {}", fault.words.join(" ")))
             }
             _ => (observed.nth, observed.describe()),
         };
-        report().detail(format!(
-            "{}: {} {}{description}",
-            fault.victim,
-            ordinal(nth),
-            observed.call
-        ));
+        report().detail(format!("{}: {} {call}{description}", fault.victim, ordinal(nth)));
     }
 
     fn begin_at_call(&self, index: FaultIndex, exposures: &[Exposure], event: Option<&IoEvent>) {
@@ -199,10 +198,7 @@ impl Injector {
         if !has_peer || scheduled.has_started() {
             return;
         }
-        let allowances = allowing
-            .iter()
-            .map(|exposure| self.windows.borrow().allowance(exposure.window, fault.action.kind()))
-            .collect();
+        let allowances = allowing.iter().filter_map(|it| it.allowance(fault.action)).collect();
         let start =
             Start { at: self.now(), allowances, has_effect: false, anchor: scheduled.anchor() };
         let peer = fault.peer.as_ref().map(Target::from);

@@ -6,13 +6,13 @@ use std::time::Duration;
 use harness_sim::ProcessId;
 
 use super::calls::Observed;
-use super::windows::Exposure;
+use super::windows::{Exposure, WindowId};
 use crate::faults::datagrams;
 use crate::faults::victim::{Request, Victim};
 use crate::hosts::units::units;
 use crate::model::kinds::Action;
 use crate::model::naming::TEST_HOST;
-use crate::model::schedule::{Call, Moment};
+use crate::model::schedule::{Call, Damage, Moment};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::points::{Point, Rank, Ranker};
 use crate::search::shared::trace::{Counts, Trace};
@@ -39,6 +39,9 @@ pub(super) struct Recorder {
 struct Usage {
     victim: Victim,
     peers: BTreeSet<String>,
+    exposures: BTreeMap<WindowId, Exposure>,
+    /// Whether it has changed a file since its last point.
+    has_changed_files: bool,
 }
 
 impl Recorder {
@@ -61,12 +64,15 @@ impl Recorder {
 
     pub fn record_call(&mut self, exposures: &[Exposure], observed: &Observed<'_>, at: Duration) {
         let Some(ranker) = &mut self.ranker else { return };
-        let Observed { ref call, nth, event } = *observed;
+        let Observed { ref call, nth, event, .. } = *observed;
         let message = observed.message();
         let mut actions = allowed_actions(exposures);
         actions.retain(|action| match action {
             Action::FailLookups => event.is_none(),
             _ if event.is_none() => false,
+            // Any other fault does the same right after the sync.
+            _ if *call == Call::DuringSync => matches!(action, Action::PowerOff | Action::FailDisk),
+            Action::FailDisk => *call == Call::FileChange,
             Action::LoseReply => event.is_some_and(|event| Request::of(event).is_some()),
             Action::Reset => message.is_some_and(|message| !message.is_datagram),
             Action::Duplicate | Action::Reorder => {
@@ -74,16 +80,15 @@ impl Recorder {
             }
             _ => true,
         });
-        if event.is_none() && actions.is_empty() {
+        let is_aside = matches!(call, Call::Lookup | Call::DuringSync);
+        if is_aside && actions.is_empty() {
             return;
         }
         let name = exposures[0].victim.name();
-        let rank = match event {
-            Some(_) => ranker.rank(&name, Some(call), message),
-            // It must not count as the predecessor of the victim's next call.
-            None => ranker.rank(&format!("lookups of {name}"), Some(call), None),
-        };
-        self.counts.calls += usize::from(event.is_some());
+        // Such a call must not count as the predecessor of the victim's next one.
+        let series = if is_aside { format!("{call} of {name}") } else { name.clone() };
+        let rank = ranker.rank(&series, Some(call), observed.content());
+        self.counts.calls += usize::from(!is_aside);
         if *call == Call::AfterFileChange
             && actions.iter().any(|action| action.traits().stops_programs)
         {
@@ -98,6 +103,9 @@ impl Recorder {
         let peer = message.map(|message| place_of(message.peer));
         let peers = Vec::from_iter(peer.filter(|peer| *peer != exposures[0].victim.host));
         self.add(exposures, Moment::Call(nth, call.clone()), actions, peers, at, rank);
+        if *call == Call::FileChange {
+            self.victims.get_mut(&name).expect("`add` has added it").has_changed_files = true;
+        }
     }
 
     /// Records a point without a call.
@@ -124,9 +132,21 @@ impl Recorder {
         let victim = &exposures[0].victim;
         let name = victim.name();
         let usage = self.victims.entry(name.clone());
-        let usage =
-            usage.or_insert_with(|| Usage { victim: victim.clone(), peers: BTreeSet::new() });
+        let usage = usage.or_insert_with(|| Usage {
+            victim: victim.clone(),
+            peers: BTreeSet::new(),
+            exposures: BTreeMap::new(),
+            has_changed_files: true,
+        });
         usage.peers.extend(peers.iter().cloned());
+        for exposure in exposures {
+            usage.exposures.entry(exposure.window).or_insert_with(|| exposure.clone());
+        }
+        // A schedule has one damage for all its power losses, so only a first fault chooses it.
+        let can_damage = self.is_baseline
+            && actions.contains(&Action::PowerOff)
+            && std::mem::take(&mut usage.has_changed_files);
+        let damages = if can_damage { distinct_damages(&victim.host) } else { Vec::new() };
         if self.is_baseline || !rank.is_repeat {
             self.points.push(Point {
                 victim: name,
@@ -134,6 +154,7 @@ impl Recorder {
                 moment,
                 actions,
                 peers,
+                damages,
                 at,
                 rank,
             });
@@ -159,6 +180,13 @@ impl Recorder {
         let config = &config();
         let durations = Durations::of(config);
         for point in &points {
+            if is_baseline {
+                for exposure in victims[&point.victim].exposures.values() {
+                    trace
+                        .offered
+                        .extend(point.actions.iter().filter_map(|it| exposure.allowance(*it)));
+                }
+            }
             counts.points_without_repeats += usize::from(!point.rank.is_repeat);
             counts.faults += durations.choices(point, trace.length).len();
         }
@@ -171,6 +199,13 @@ impl Recorder {
         trace.points = points;
         trace.counts = counts;
     }
+}
+
+fn distinct_damages(_host: &str) -> Vec<Damage> {
+    #[cfg(feature = "programs")]
+    return crate::servers::programs::drives::programs().distinct_damages(_host);
+    #[cfg(not(feature = "programs"))]
+    Vec::new()
 }
 
 fn allowed_actions(exposures: &[Exposure]) -> Vec<Action> {
@@ -194,7 +229,7 @@ struct Reach {
 }
 
 impl Reach {
-    fn of(Usage { victim, peers }: &Usage) -> Self {
+    fn of(Usage { victim, peers, .. }: &Usage) -> Self {
         let units = units().history();
         let processes = units.iter().filter(|(_, unit)| victim.programs.covers(unit));
         let processes = Vec::from_iter(processes.map(|(process, _)| *process));
@@ -213,7 +248,7 @@ impl Reach {
         let now = Some(start + point.at);
         let allowed = point.actions.clone();
         point.actions.retain(|action| match action {
-            Action::SlowDisk | Action::FillDisk => self.last_disk_use >= now,
+            Action::SlowDisk | Action::FillDisk | Action::FailDisk => self.last_disk_use >= now,
             Action::Duplicate | Action::Reorder => self.last_datagram >= now,
             Action::Reset => self.has_tcp,
             Action::Isolate | Action::DelayPackets | Action::DropPackets => {

@@ -8,7 +8,7 @@ use crate::faults::active::Undo;
 use crate::model::kinds::Action;
 use crate::model::message::contains;
 use crate::model::schedule::{Fault, Moment};
-use crate::search::shared::pins::Anchor;
+use crate::search::shared::pins::{Anchor, Words, matches_file};
 use crate::search::shared::trace::Start;
 use crate::state::report::{EntryId, report};
 
@@ -17,6 +17,8 @@ pub(super) struct Scheduled {
     pub fault: Fault,
     /// The messages of the calls that have counted towards its moment.
     messages: RefCell<Vec<Vec<u8>>>,
+    /// The same for their files. A sync of everything has an empty name.
+    files: RefCell<Vec<String>>,
     /// Its log entry and its start, once it has started.
     started: OnceCell<(EntryId, Start)>,
     /// Its window and its undoing, while it lasts.
@@ -28,6 +30,7 @@ impl Scheduled {
         Scheduled {
             fault,
             messages: RefCell::default(),
+            files: RefCell::default(),
             started: OnceCell::new(),
             active: Cell::new(None),
         }
@@ -40,10 +43,19 @@ impl Scheduled {
     /// Counts a call of its victim. Returns whether it starts at this call.
     pub fn is_due(&self, observed: &Observed<'_>) -> bool {
         let Moment::Call(nth, wanted) = &self.fault.moment else { return false };
-        if !observed.is(wanted) || self.has_started() {
+        if !observed.counts_as(wanted) || self.has_started() {
             return false;
         }
-        let Some(message) = observed.message() else { return observed.nth == *nth };
+        let Some(message) = observed.message() else {
+            let (mut files, file) = (self.files.borrow_mut(), observed.file.as_deref());
+            let is_named = |pattern| file.is_some_and(|file| matches_file(pattern, file));
+            let is_counted =
+                files.len() < *nth as usize && self.fault.file.as_deref().is_none_or(is_named);
+            if is_counted {
+                files.push(file.unwrap_or_default().to_owned());
+            }
+            return is_counted && files.len() == *nth as usize && observed.is(wanted);
+        };
         let mut messages = self.messages.borrow_mut();
         let is_counted = messages.len() < *nth as usize
             && self.fault.words.iter().all(|word| contains(&message.head, word));
@@ -53,9 +65,14 @@ impl Scheduled {
         is_counted && messages.len() == *nth as usize
     }
 
-    /// Returns the message at which it starts, if there is one.
+    /// Returns the message or the file at which it starts, if there is one.
     pub fn anchor(&self) -> Option<Anchor> {
-        self.messages.borrow().split_last().map(|(message, earlier)| Anchor::new(message, earlier))
+        if let Some((name, earlier)) = self.files.borrow().split_last() {
+            let anchor = Anchor::File { name: name.clone(), earlier: earlier.to_vec() };
+            return (!name.is_empty()).then_some(anchor);
+        }
+        let messages = self.messages.borrow();
+        messages.split_last().map(|(message, earlier)| Anchor::Words(Words::new(message, earlier)))
     }
 
     /// `inject` has to log the fault before anything else.
@@ -82,7 +99,10 @@ impl Scheduled {
     /// Returns its start at the end of the run, when its effect is known.
     pub fn outcome(&self) -> Option<Start> {
         let (entry, start) = self.started.get()?;
-        let is_void = self.fault.action == Action::Pause && self.fault.duration.is_zero();
+        // The start of these counts as an effect, although nothing can notice one that ends in the same instant.
+        let needs_time =
+            [Action::Pause, Action::ClockForward, Action::ClockBack].contains(&self.fault.action);
+        let is_void = needs_time && self.fault.duration.is_zero();
         Some(Start { has_effect: report().has_effect(*entry) && !is_void, ..start.clone() })
     }
 }

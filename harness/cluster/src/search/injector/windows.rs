@@ -1,6 +1,7 @@
 //! A *window* is the time from a `chaos` call to its end. It says what may fail.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use crate::faults::victim::Victim;
 use crate::hosts::target::Target;
@@ -25,18 +26,24 @@ pub(super) struct Windows {
 struct Window {
     target: Target,
     /// The target, and the number of the call if that is ambiguous.
-    label: String,
+    label: Rc<str>,
     kinds: Vec<Chaos>,
 }
 
 /// A victim, and what one window allows for it.
+#[derive(Clone)]
 pub(super) struct Exposure {
     pub window: WindowId,
     pub victim: Victim,
+    label: Rc<str>,
     kinds: Vec<Chaos>,
 }
 
 impl Exposure {
+    pub fn allowance(&self, action: Action) -> Option<Allowance> {
+        self.allows(action).then(|| allowance(&self.label, action.kind()))
+    }
+
     pub fn allows(&self, action: Action) -> bool {
         // The test's own host has no programs, and cannot lose power.
         self.kinds.contains(&action.kind())
@@ -53,7 +60,7 @@ impl Windows {
             0 => target.to_string(),
             earlier => format!("{target} ({} `chaos` call)", ordinal(earlier + 1)),
         };
-        let earlier = self.open.insert(id, Window { target, label, kinds });
+        let earlier = self.open.insert(id, Window { target, label: label.into(), kinds });
         assert!(earlier.is_none(), "a window opens once");
     }
 
@@ -66,16 +73,16 @@ impl Windows {
     }
 
     pub fn allowance(&self, id: WindowId, kind: Chaos) -> Allowance {
-        Allowance { target: self.open[&id].label.clone(), kind: format!("{kind:?}") }
+        allowance(&self.open[&id].label, kind)
     }
 
     /// `victims` selects from the target of each open window.
     pub fn exposures(&self, victims: impl Fn(&Target) -> Vec<Victim>) -> Exposures {
         let mut exposures = Exposures::new();
-        for (&window, Window { target, kinds, .. }) in &self.open {
+        for (&window, Window { target, label, kinds }) in &self.open {
             for victim in victims(target) {
                 let same = exposures.entry(victim.name()).or_default();
-                same.push(Exposure { window, victim, kinds: kinds.clone() });
+                same.push(Exposure { window, victim, label: label.clone(), kinds: kinds.clone() });
             }
         }
         exposures
@@ -86,4 +93,8 @@ impl Windows {
             target.hosts().iter().flat_map(|host| Victim::all_on(target, host)).collect()
         })
     }
+}
+
+fn allowance(label: &str, kind: Chaos) -> Allowance {
+    Allowance { target: label.to_owned(), kind: format!("{kind:?}") }
 }

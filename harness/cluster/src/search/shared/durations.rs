@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::points::Point;
 use crate::model::config::Config;
 use crate::model::kinds::Action;
+use crate::model::schedule::{Call, Damage, Moment};
 
 const DEFAULT_DURATIONS: Durations = Durations {
     // Shorter than typical election timeouts.
@@ -13,6 +14,9 @@ const DEFAULT_DURATIONS: Durations = Durations {
     // As long as the longest random chaos, which outlasts typical leases.
     long: Duration::from_secs(45),
 };
+
+/// This long, a failing disk fails one sync, but not its retry.
+const ONE_SYNC: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Durations {
@@ -26,6 +30,7 @@ pub(crate) struct Choice<'a> {
     pub action: Action,
     pub peer: Option<&'a String>,
     pub duration: Duration,
+    pub damage: Option<Damage>,
 }
 
 impl Durations {
@@ -51,6 +56,9 @@ impl Durations {
                 _ if is_instant(point, action) => vec![Duration::ZERO],
                 // After its shutdown, a program is as absent as after a kill.
                 Action::Terminate if point.actions.contains(&Action::Kill) => vec![self.short],
+                Action::FailDisk if matches!(point.moment, Moment::Call(_, Call::DuringSync)) => {
+                    vec![ONE_SYNC, self.short]
+                }
                 _ if fits => vec![self.short, fitting, self.long],
                 _ => vec![self.short, self.long],
             };
@@ -60,7 +68,17 @@ impl Durations {
                 None => vec![None],
             };
             for peer in peers {
-                choices.extend(durations.iter().map(|&duration| Choice { action, peer, duration }));
+                choices.extend(durations.iter().map(|&duration| Choice {
+                    action,
+                    peer,
+                    duration,
+                    damage: None,
+                }));
+            }
+            if action == Action::PowerOff {
+                let choice = Choice { action, peer: None, duration: self.short, damage: None };
+                choices
+                    .extend(point.damages.iter().map(|&it| Choice { damage: Some(it), ..choice }));
             }
         }
         choices

@@ -1,4 +1,4 @@
-//! Ties a pinned fault to the words of its message, so that other requests cannot take its place.
+//! Ties a pinned fault to the words of its message or to its file, so that other requests cannot take its place.
 //!
 //! "After its 3rd read" points at another request once the test sends one more. "After its 1st read
 //! containing POST charge" does not.
@@ -6,37 +6,100 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::message::{contains, stable_words};
-use crate::model::schedule::{Fault, Moment};
+use crate::model::schedule::{Fault, Moment, fits_file_name};
 
-/// The words of the message at which a fault has started.
+/// What tells the call at which a fault has started from the earlier ones of its kind.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Anchor {
+pub(crate) enum Anchor {
+    Words(Words),
+    File { name: String, earlier: Vec<String> },
+}
+
+impl Anchor {
+    /// Rewrites the fault to count only such calls. `other` is the same call under another seed,
+    /// which shows the parts that are random.
+    pub fn apply(&self, fault: &mut Fault, other: Option<&Anchor>) {
+        let earlier = match (self, other) {
+            (Anchor::Words(own), Some(Anchor::Words(other))) => own.apply(fault, Some(other)),
+            (Anchor::Words(own), _) => own.apply(fault, None),
+            (Anchor::File { name, earlier }, _) => {
+                let other = if let Some(Anchor::File { name, .. }) = other { name } else { name };
+                let pattern = fault.file.insert(common_pattern(name, other));
+                earlier.iter().filter(|name| matches_file(pattern, name)).count()
+            }
+        };
+        if let Moment::Call(nth, _) = &mut fault.moment {
+            *nth = 1 + earlier as u32;
+        }
+    }
+}
+
+/// Returns `name`, with a `*` for each part that `other` lacks or that a schedule cannot have.
+fn common_pattern(name: &str, other: &str) -> String {
+    fn parts(name: &str) -> Vec<&str> {
+        name.split_inclusive(|letter: char| !letter.is_alphanumeric()).collect()
+    }
+    let (own, other) = (parts(name), parts(other));
+    // The other seed can also have led to another file.
+    let is_comparable = own.len() == other.len();
+    let mut pattern = String::new();
+    for (index, part) in own.iter().enumerate() {
+        let separator = part.trim_start_matches(char::is_alphanumeric);
+        let word = &part[..part.len() - separator.len()];
+        pattern += if is_comparable && *part != other[index] { "*" } else { word };
+        pattern += if separator.chars().all(fits_file_name) { separator } else { "*" };
+    }
+    pattern
+}
+
+pub(crate) fn matches_file(pattern: &str, name: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
+    let after = |name, piece| str::split_once(name, piece).map(|(_, rest)| rest);
+    inner.and_then(|inner| middle.split('*').try_fold(inner, after)).is_some()
+}
+
+/// The words of a message.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Words {
     words: Vec<String>,
     /// For each earlier call of this kind, a bit for each of the words that it had.
     earlier: Vec<u8>,
 }
 
-impl Anchor {
+impl Words {
     pub fn new(message: &[u8], earlier: &[Vec<u8>]) -> Self {
         let words = stable_words(message);
         let mask = |message: &Vec<u8>| {
             let bits = words.iter().enumerate().filter(|(_, word)| contains(message, word));
             bits.map(|(index, _)| 1 << index).sum()
         };
-        Anchor { earlier: earlier.iter().map(mask).collect(), words }
+        Words { earlier: earlier.iter().map(mask).collect(), words }
     }
 
-    /// Rewrites the fault to count only calls with these words. `other` is the same call under
-    /// another seed, which shows the words that are random.
-    pub fn apply(&self, fault: &mut Fault, other: Option<&Anchor>) {
+    /// Gives the fault its words, and returns the number of earlier calls that have them.
+    fn apply(&self, fault: &mut Fault, other: Option<&Words>) -> usize {
         let other = other.filter(|other| other.words.first() == self.words.first());
         let is_kept = |word: &String| other.is_none_or(|other| other.words.contains(word));
         let kept = Vec::from_iter(self.words.iter().enumerate().filter(|(_, word)| is_kept(word)));
         let required: u8 = kept.iter().map(|(index, _)| 1 << index).sum();
-        if let Moment::Call(nth, _) = &mut fault.moment {
-            *nth =
-                1 + self.earlier.iter().filter(|mask| *mask & required == required).count() as u32;
-            fault.words = kept.into_iter().map(|(_, word)| word.clone()).collect();
-        }
+        fault.words = kept.into_iter().map(|(_, word)| word.clone()).collect();
+        self.earlier.iter().filter(|mask| *mask & required == required).count()
     }
+}
+
+#[test]
+fn pattern_keeps_what_two_seeds_agree_on() {
+    for (name, other, pattern) in [
+        ("wal/0001.log", "wal/0001.log", "wal/0001.log"),
+        ("dir/.tmpA8x3", "dir/.tmpQq71", "dir/.*"),
+        ("a-1f-b.db", "a-9c-b.db", "a-*-b.db"),
+        ("my file's; name", "my file's; name", "my*file*s**name"),
+        ("base/5/1259", "state", "base/5/1259"),
+    ] {
+        assert_eq!(common_pattern(name, other), pattern);
+        assert!(matches_file(pattern, name) && !matches_file(pattern, "audit.log"), "{pattern}");
+    }
+    assert!(!matches_file("state", "state.new") && !matches_file("ab*ba", "aba"));
 }

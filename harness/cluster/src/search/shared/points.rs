@@ -9,13 +9,12 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use harness_sim::io_events::Message;
 use serde::{Deserialize, Serialize};
 
 use super::counter::{Counter, log};
 use crate::model::kinds::Action;
 use crate::model::message::words;
-use crate::model::schedule::{Call, Moment};
+use crate::model::schedule::{Call, Damage, Moment};
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Point {
@@ -26,6 +25,8 @@ pub(crate) struct Point {
     pub actions: Vec<Action>,
     /// The hosts or pods from which the victim can be partitioned here.
     pub peers: Vec<String>,
+    /// What a power loss can do here besides losing everything, unless it could at the previous point too.
+    pub damages: Vec<Damage>,
     /// The time since the start of chaos.
     pub at: Duration,
     pub rank: Rank,
@@ -46,6 +47,13 @@ pub(crate) struct Rank {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Class(u64);
 
+/// A message, or the name of a file with the size 0.
+#[derive(Clone, Copy)]
+pub(crate) struct Content<'a> {
+    pub size: usize,
+    pub head: &'a [u8],
+}
+
 #[derive(Default)]
 pub(crate) struct Ranker {
     /// A hash of each victim's previous call.
@@ -61,12 +69,12 @@ pub(crate) struct Ranker {
 
 impl Ranker {
     /// Without a call, it ranks a point in time.
-    pub fn rank(&mut self, victim: &str, call: Option<&Call>, message: Option<&Message>) -> Rank {
+    pub fn rank(&mut self, victim: &str, call: Option<&Call>, message: Option<Content>) -> Rank {
         let kind = hash((victim, call));
         let sized = hash((kind, message.map(|it| it.size)));
         let previous = call.and_then(|_| self.previous.insert(hash(victim), sized));
         let shape = hash((sized, previous));
-        let class = hash((shape, message.map(|it| (it.head.first(), words(&it.head)))));
+        let class = hash((shape, message.map(|it| (it.head.first(), words(it.head)))));
         let shapes = *self.positions.entry(shape).or_insert_with(|| self.shape_counts.next(kind));
         let variants =
             *self.positions.entry(class).or_insert_with(|| self.class_counts.next(shape));
@@ -94,16 +102,8 @@ fn hash(value: impl Hash) -> u64 {
 fn rare_message_ranks_before_later_heartbeats() {
     let mut ranker = Ranker::default();
     let mut level = |text: String| {
-        let flow = [([10, 0, 0, 1], 1).into(); 2];
-        let message = Message {
-            peer: harness_sim::ProcessId(0),
-            is_client: true,
-            is_datagram: false,
-            flow,
-            size: text.len(),
-            head: text.into(),
-        };
-        let rank = ranker.rank("a", Some(&Call::WriteTo("b".into())), Some(&message));
+        let message = Content { size: text.len(), head: text.as_bytes() };
+        let rank = ranker.rank("a", Some(&Call::WriteTo("b".into())), Some(message));
         (!rank.is_repeat).then_some(rank.level)
     };
     let heartbeats = Vec::from_iter((1000..2000).filter_map(|it| level(format!("PING {it}"))));

@@ -43,6 +43,8 @@ pub(crate) struct Trace {
     /// By the fault's index.
     pub(crate) starts: Vec<Option<Start>>,
     pub(crate) allowances: BTreeSet<Allowance>,
+    /// Those of them for which the run has a point.
+    pub(crate) offered: BTreeSet<Allowance>,
     /// The time from the start of chaos to its end.
     pub(crate) length: Duration,
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.

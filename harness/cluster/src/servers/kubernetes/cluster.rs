@@ -4,11 +4,13 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use harness_sim::MachineSpec;
+use harness_env::host::BoxFuture;
+use harness_sim::{MachineSpec, ProcessId};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::pod_addresses;
 use mini_apiserver::tls::Acceptor;
 use mini_etcd::client::Race;
+use serde_json::Value;
 
 use super::layout::{CONTROL_PLANE, node_name};
 use super::routes::Routes;
@@ -41,6 +43,8 @@ pub(super) struct Kubernetes {
     pub applied: RefCell<BTreeSet<String>>,
     /// The pods that each workload has started, in order.
     pods: RefCell<BTreeMap<String, Vec<String>>>,
+    /// Every NetworkPolicy that has existed.
+    pub policies: RefCell<Vec<Value>>,
     /// Set once kube-proxy has started.
     pub routes: RefCell<Option<Routes>>,
     /// Serves the API over TLS, if pods can run images.
@@ -53,12 +57,15 @@ pub(super) fn kubernetes() -> Rc<Kubernetes> {
     state::require("this simulation has no Kubernetes; add `.kubernetes(\"1.35\")`")
 }
 
+/// Runs a command in the container of a process.
+pub(crate) type Exec = fn(ProcessId, Vec<String>) -> BoxFuture<'static, Result<(), String>>;
+
 #[derive(Clone)]
 pub(super) struct Function {
     pub name: String,
     pub main: Main,
-    /// Whether `main` starts a real program, which receives its container's arguments.
-    pub is_program: bool,
+    /// Set if `main` starts a real program, which also receives its container's arguments.
+    pub exec: Option<Exec>,
 }
 
 impl Kubernetes {
@@ -69,6 +76,7 @@ impl Kubernetes {
             functions: RefCell::default(),
             applied: RefCell::default(),
             pods: RefCell::default(),
+            policies: RefCell::default(),
             routes: RefCell::default(),
             acceptor: OnceCell::new(),
             race: Race::default(),

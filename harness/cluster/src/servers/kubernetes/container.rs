@@ -1,6 +1,6 @@
 //! One run of a function as a container.
 
-use std::future::ready;
+use std::future::{pending, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -11,8 +11,9 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::cluster::Exec;
 use crate::faults::process::request_stop;
-use crate::state::report::report;
+use crate::state::report::fail_as_inconclusive;
 use crate::state::world;
 
 /// The exit code after `SIGKILL`.
@@ -20,6 +21,7 @@ const KILLED: i64 = 137;
 
 pub(super) struct Container {
     pub process: Process,
+    pub exec: Option<Exec>,
 }
 
 impl Instance for Container {
@@ -36,14 +38,19 @@ impl Instance for Container {
     /// A function has no other commands, but `sleep` is the usual `preStop` hook.
     fn answer(&self, name: &str, action: &Value) -> Option<BoxFuture<'static, Result<(), String>>> {
         let words = action["exec"]["command"].as_array()?.iter().filter_map(Value::as_str);
-        let command = Vec::from_iter(words).join(" ");
-        let delay = sleep_time(&command).unwrap_or_else(|| {
-            report().warn(format!(
-                "the {name} command `{command}` is not run, and counts as successful"
-            ));
-            Duration::ZERO
-        });
-        Some(sleep(delay).map(Ok).boxed())
+        let words = Vec::from_iter(words.map(str::to_owned));
+        let command = words.join(" ");
+        Some(match (sleep_time(&command), self.exec) {
+            (Some(time), _) => sleep(time).map(Ok).boxed(),
+            (None, Some(exec)) => exec(self.process.id, words),
+            (None, None) => {
+                fail_as_inconclusive(&format!(
+                    "a function cannot run the {name} command `{command}`. Remove it, use `httpGet` or \
+                     `tcpSocket`, or run the container with `sim.program_image`"
+                ));
+                pending().boxed()
+            }
+        })
     }
 
     fn terminate(&self) {

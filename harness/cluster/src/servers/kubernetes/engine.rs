@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::cluster::kubernetes;
 use super::container::Container;
 use super::image::function_for;
+use super::policies;
 use crate::hosts::launch::{Address, start_user_process};
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
@@ -48,13 +49,13 @@ impl NodeEngine {
 
     fn start_container(&self, config: &ContainerConfig) -> io::Result<Arc<dyn Instance>> {
         let function = function_for(&config.image).expect("the kubelet has asked `has_program`");
-        if !function.is_program && (!config.args.is_empty() || config.command.len() > 1) {
+        if function.exec.is_none() && (!config.args.is_empty() || config.command.len() > 1) {
             report().warn(format!(
                 "the function for {} does not receive its container's arguments",
                 function.name
             ));
         }
-        if !function.is_program && config.directory.is_some() {
+        if function.exec.is_none() && config.directory.is_some() {
             report().warn(format!(
                 "the function for {} does not run in its `workingDir`",
                 function.name
@@ -73,7 +74,8 @@ impl NodeEngine {
         let main = Box::new(move |env| (function.main)(env));
         let process = start_user_process(&self.node, &name, Address::Sandbox(pod.ip), main);
         units().register(Unit::new(&self.node, workload(object), process.clone(), Some(pod)));
-        let container = Arc::new(Container { process });
+        policies::check();
+        let container = Arc::new(Container { process, exec: function.exec });
         sandbox.containers.insert(config.name.clone(), container.clone());
         Ok(container)
     }

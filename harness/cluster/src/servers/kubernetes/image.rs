@@ -2,7 +2,7 @@
 
 use mini_apiserver::kubelet::{matches_pattern, repository};
 
-use super::cluster::{Function, Kubernetes, kubernetes};
+use super::cluster::{Exec, Function, Kubernetes, kubernetes};
 use super::proxy;
 use crate::hosts::launch::Main;
 use crate::state::{self, config};
@@ -10,14 +10,14 @@ use crate::state::{self, config};
 const NEEDS_NODES: &str = "`image` needs Kubernetes 1.35 and a node; add `.nodes(3)`";
 
 #[track_caller]
-pub(crate) fn add(name: &str, main: Main, is_program: bool) {
+pub(crate) fn add(name: &str, main: Main, exec: Option<Exec>) {
     let cluster = state::require::<Kubernetes>(NEEDS_NODES);
     let acceptor = cluster.acceptor.get().expect(NEEDS_NODES);
     assert!(config().simulates_os, "`image` needs `simulate_os(true)`");
     if !cluster.has_functions() {
         proxy::start(acceptor.clone());
     }
-    cluster.functions.borrow_mut().push(Function { name: name.to_owned(), main, is_program });
+    cluster.functions.borrow_mut().push(Function { name: name.to_owned(), main, exec });
 }
 
 pub(super) fn function_for(image: &str) -> Option<Function> {

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::cluster::kubernetes;
 use super::dns;
 use super::layout::{POLL_INTERVAL, apiserver};
-use super::proxy::warn_of_policy;
+use super::policies;
 use crate::hosts::names::names;
 use crate::hosts::user_code::user_code;
 use crate::model::error::{Error, Result};
@@ -93,7 +93,9 @@ impl Kubectl {
 
     pub(super) async fn apply_object(&self, object: &Value) -> Result {
         let collection = self.collection(object).await?;
-        let written = match self.create(&collection, object).await {
+        // Like kubectl, it rejects unknown fields.
+        let strict = format!("{collection}?fieldValidation=Strict");
+        let written = match self.client.create(&strict, object).await {
             Err(error) if error.is_already_exists() => {
                 self.client
                     .patch_merge(&format!("{collection}/{}", accessors::name(object)), object)
@@ -106,27 +108,13 @@ impl Kubectl {
         if TARGET_KINDS.contains(&kind) {
             kubernetes().applied.borrow_mut().insert(accessors::name(object).to_owned());
         } else if kind == "NetworkPolicy" {
-            warn_of_policy(object);
+            policies::add(object);
         }
         if kind == "Service" && !names().is_published(&dns::name(object)) {
             // The name is valid even before the Service has Endpoints.
             names().publish(dns::name(object), Vec::new());
         }
         Ok(())
-    }
-
-    /// Warns about unknown fields, which kubectl would reject.
-    async fn create(&self, collection: &str, object: &Value) -> Result<Value, rest_client::Error> {
-        let strict = format!("{collection}?fieldValidation=Strict");
-        let rejection = match self.client.create(&strict, object).await {
-            Err(error) if error.code() == Some(400) => error,
-            result => return result,
-        };
-        let result = self.client.create(collection, object).await;
-        if result.as_ref().err().is_none_or(rest_client::Error::is_already_exists) {
-            report().warn(format!("{}: {}", accessors::name(object), rejection.message()));
-        }
-        result
     }
 
     /// Finds the path of an object's collection through discovery.

@@ -7,6 +7,7 @@
 //! | `dns`, `routes`, `proxy`, `access` | how the user's code reaches Services and the apiserver |
 //! | `deploy`, `runtime` | functions as the pods of a generated Deployment |
 //! | `image`, `engine`, `container` | functions and programs as the images of the user's manifests |
+//! | `policies` | refuses NetworkPolicies |
 //! | `kubectl`, `diagnosis` | the test's client, and the state of pods in a failure report |
 
 mod access;
@@ -22,6 +23,7 @@ pub(crate) mod image;
 pub(crate) mod kube_client;
 pub(crate) mod kubectl;
 pub(crate) mod layout;
+mod policies;
 mod proxy;
 mod routes;
 mod runtime;

@@ -11,7 +11,6 @@ use mini_apiserver::cluster::services::{Balancer, Flow, Objects};
 use mini_apiserver::rest_client::informer::Informer;
 use mini_apiserver::rest_client::{Client, Identity, accessors};
 use mini_apiserver::tls::Acceptor;
-use serde_json::Value;
 
 use super::access::{self, TLS_PORT, serve_tls};
 use super::cluster::kubernetes;
@@ -21,7 +20,6 @@ use super::routes::Routes;
 use crate::hosts::services::{Kubeconfig, Services};
 use crate::hosts::units::units;
 use crate::model::pod::Pod;
-use crate::state::report::report;
 use crate::state::world;
 
 const NAME: &str = "kube-proxy";
@@ -40,7 +38,7 @@ async fn run(env: Env, acceptor: Acceptor) -> Result<(), String> {
     // A controller can create policies too.
     let client = Client::new(&env, NAME, server, Identity::User("admin".to_owned()));
     let policies = Informer::start(&env, &tasks, &client, POLICIES);
-    policies.subscribe(|change| warn_of_policy(change.object()));
+    policies.subscribe(|change| super::policies::add(change.object()));
     let replica_sets = Informer::start(&env, &tasks, &client, "/apis/apps/v1/replicasets").store;
     let informers = Objects::watch(&env, &tasks, server);
     join_all(informers.iter().map(Informer::synced)).await;
@@ -48,13 +46,6 @@ async fn run(env: Env, acceptor: Acceptor) -> Result<(), String> {
     let routes = Routes { objects: Objects::new(informers), replica_sets, balancer };
     kubernetes().routes.replace(Some(routes));
     serve_tls(env, acceptor, server).await.map_err(|error| error.to_string())
-}
-
-pub(super) fn warn_of_policy(policy: &Value) {
-    let name = accessors::name(policy);
-    report().warn(format!(
-        "the NetworkPolicy {name} is not enforced; use `partition` to block traffic"
-    ));
 }
 
 pub(super) struct ClusterServices;

@@ -65,6 +65,7 @@ impl Runtime for Functions {
             command: Default::default(),
         };
         units().register(Unit::new(&self.node, &service, process.clone(), Some(details)));
+        super::policies::check();
         self.pods.lock().insert(pod.uid, process);
         Box::pin(ready(Ok(())))
     }

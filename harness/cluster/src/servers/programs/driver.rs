@@ -1,30 +1,32 @@
 //! Executes a program once, as a future of a simulated process.
 
+use std::future::pending;
 use std::io;
 use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use futures_util::{StreamExt, stream};
+use harness_sim::Process;
 use harness_sim::program_driver::{Driving, driver_env, outside};
-use harness_sim::{Fault, Process};
-use harness_vtime::{Exit, Machine, Neighbours, Root};
+use harness_vtime::{Child, Disk, Interface, Interior, Launch, Machine, Neighbours, Root};
 use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::sleep;
 
 use super::Program;
 use super::container::Executable;
-use super::drives::{Drive, programs};
+use super::drives::{Drive, HostRoot, programs};
+use super::exec::Request;
 use super::start::Start;
-use super::supervisor::Supervisor;
+use super::supervisor::{Supervisor, log_line};
 use crate::hosts::services::services;
 use crate::hosts::unit::Unit;
-use crate::hosts::units::{RESTART_DELAY, units};
+use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::hosts::variables::variables;
 use crate::model::error::Result;
 use crate::model::naming::process_label;
-use crate::state::report::{fail, report};
+use crate::state::report::{fail, fail_as_inconclusive};
 use crate::state::{self, config, world};
 use harness_env::Env;
 
@@ -34,6 +36,10 @@ const KUBECONFIG: &str = "/etc/anatomy/kubeconfig";
 #[derive(Clone, Copy)]
 pub(super) enum Purpose<'a> {
     Host(&'a watch::Sender<Start>),
+    #[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only Kubernetes has pods"))]
+    Pod,
+    /// A probe or a hook, inside the container of a pod.
+    Probe,
     Command,
     Output,
 }
@@ -45,35 +51,32 @@ pub(super) async fn run(program: &Program, env: &Env, purpose: Purpose<'_>) -> R
     }
     let unit = units().caller().ok_or("the test itself cannot run a program; use `sim.client`")?;
     let execution = Execution { unit: &unit, program, purpose };
-    loop {
-        match Driving::new(execution.run(env)).await {
-            Ok(Err(_)) if program.outlasts_disk_faults && has_had_disk_errors(&unit.host) => {
-                report().hint(format!(
-                    "{} has exited after a disk fault, and starts again",
-                    execution.label()
-                ));
-                sleep(RESTART_DELAY).await;
+    match Driving::new(execution.run(env)).await {
+        Ok(result) => result,
+        Err(error) => {
+            // After a kill, the driver sees errors that the program would not live to see.
+            if !world().is_caller_dead() {
+                fail(format!("cannot run {}: {error}", execution.label()));
             }
-            Ok(result) => return result,
-            Err(error) => {
-                // After a kill, the driver sees errors that the program would not live to see.
-                if !world().is_caller_dead() {
-                    fail(format!("cannot run {}: {error}", execution.label()));
-                }
-                return std::future::pending().await;
-            }
+            pending().await
         }
     }
 }
 
-fn has_had_disk_errors(host: &str) -> bool {
-    let machine = host.to_owned();
-    let faults = [Fault::FullDisk { machine: machine.clone() }, Fault::FailingDisk { machine }];
-    world().faults().iter().any(|report| {
-        let is_same =
-            |fault: &Fault| fault.kind() == report.kind && fault.targets() == report.targets;
-        report.effects > 0 && faults.iter().any(is_same)
-    })
+/// Logs the unfinished last line of a program that is killed.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.last_lines().iter().for_each(|line| log_line(line));
+    }
+}
+
+/// What the processes of a container share.
+struct Container<'a> {
+    env: &'a Env,
+    machine: Machine,
+    root: Arc<Root>,
 }
 
 struct Execution<'a> {
@@ -99,14 +102,41 @@ impl Execution<'_> {
         let env = &driver_env(env, &format!("program at {:?}", world().now()));
 
         let executable = Executable::find(&program.command)?;
-        let drive = programs().data_drive(unit, &program.content)?;
+        let drive = programs().data_drive(unit, program)?;
         let mut machine = drive.machine.share();
         machine.connect(env).await;
         for path in &program.stale_files {
             _ = std::fs::remove_file(machine.disk.path().join(path));
         }
         let root = self.root(&drive, &mut machine, &executable, env)?;
-        let mut launch = executable.launch(&machine, root, self.hostname())?;
+        let container = Container { env, machine, root };
+        let launch = self.launch(&executable, &container)?;
+        let mut running = Running(outside(move || launch.spawn()).map_err(io::Error::other)?);
+        let Running(child) = &mut running;
+
+        let neighbours = if unit.pod.is_some() { Neighbours::Pod } else { Neighbours::Host };
+        let interface = programs().network().attach_among(env, neighbours);
+        child.join(&interface);
+        if let Purpose::Host(_) = purpose {
+            programs().servers.borrow_mut().insert(unit.host.clone(), Rc::downgrade(&registration));
+        }
+        let interior = matches!(purpose, Purpose::Pod).then(|| child.interior().ok()).flatten();
+        let mut supervisor = Supervisor::new(unit, program, purpose, interface.clone(), stop);
+        let exit = tokio::select! {
+            biased;
+            exit = child.drive(world(), env, &mut supervisor) => exit.map_err(io::Error::other)?,
+            () = self.serve_probes(&container, interior, &interface) => unreachable!("it never ends"),
+        };
+        let exit = child.intended_exit(exit);
+        drop((running, registration));
+        Ok(supervisor.finish(exit))
+    }
+
+    fn launch(&self, executable: &Executable, container: &Container) -> io::Result<Launch> {
+        let Execution { unit, program, purpose } = *self;
+        let env = container.env;
+        let mut launch =
+            executable.launch(&container.machine, container.root.clone(), self.hostname())?;
         if services().kubeconfig(unit.pod.as_ref()).is_some() && !program.command.sets("KUBECONFIG")
         {
             launch.env("KUBECONFIG", KUBECONFIG);
@@ -115,20 +145,63 @@ impl Execution<'_> {
             launch.env(name, value);
         }
         launch.address(env.ip()).seed(env.rng("seed").bits());
-        launch.busy_limit(config().cpu_limit);
+        launch.busy_limit(config().cpu_limit).watch();
         if matches!(purpose, Purpose::Output) {
             launch.keep_output();
         }
-        let mut child = outside(move || launch.spawn()).map_err(io::Error::other)?;
+        Ok(launch)
+    }
 
-        let neighbours = if unit.pod.is_some() { Neighbours::Pod } else { Neighbours::Host };
-        let interface = programs().network().attach_among(env, neighbours);
-        child.join(&interface);
-        let mut supervisor = Supervisor::new(unit, program, purpose, interface, stop);
-        let exit = child.drive(world(), env, &mut supervisor).await.map_err(io::Error::other)?;
-        let exit: Exit = child.intended_exit(exit);
-        drop((child, registration));
-        Ok(supervisor.finish(exit))
+    /// Only a pod has an `interior`.
+    async fn serve_probes(
+        &self,
+        container: &Container<'_>,
+        interior: Option<Interior>,
+        interface: &Interface,
+    ) {
+        let Some(interior) = &interior else { return pending().await };
+        let mut requests = programs().requests.receiver(self.unit.process().id);
+        let serve = |Request { words, mut result }| async move {
+            let outcome = tokio::select! {
+                biased;
+                () = result.closed() => return,
+                outcome = self.probe(&words, container, interior, interface) => outcome,
+            };
+            match outcome {
+                Ok(outcome) => _ = result.send(outcome.map_err(|error| error.message().to_owned())),
+                Err(_) if world().is_caller_dead() => {}
+                Err(error) => fail_as_inconclusive(&format!(
+                    "{} cannot run `{}`: {error}. Install it, or use `httpGet` or `tcpSocket`",
+                    self.unit.label(),
+                    words.join(" ")
+                )),
+            }
+        };
+        stream::poll_fn(|context| requests.poll_recv(context))
+            .for_each_concurrent(None, serve)
+            .await;
+        pending().await
+    }
+
+    async fn probe(
+        &self,
+        words: &[String],
+        container: &Container<'_>,
+        interior: &Interior,
+        interface: &Interface,
+    ) -> io::Result<Result> {
+        let program = &self.program.sibling(words)?;
+        let probe = Execution { unit: self.unit, program, purpose: Purpose::Probe };
+        let mut launch = probe.launch(&Executable::find(&program.command)?, container)?;
+        let path = launch.find_program().map_err(io::Error::other)?;
+        launch.inside(interior.clone(), path);
+        let mut child = outside(move || launch.spawn()).map_err(io::Error::other)?;
+        child.join(interface);
+        let mut supervisor =
+            Supervisor::new(self.unit, program, Purpose::Probe, interface.clone(), pending());
+        let exit =
+            child.drive(world(), container.env, &mut supervisor).await.map_err(io::Error::other)?;
+        Ok(supervisor.finish(exit).map(drop))
     }
 
     /// A restart in the same instant as a kill must not find the old processes' locks and ports.
@@ -159,11 +232,11 @@ impl Execution<'_> {
         env: &Env,
     ) -> io::Result<Arc<Root>> {
         let is_reusable =
-            |root: &&Arc<Root>| Arc::strong_count(root) == 1 && executable.is_in(root);
+            |it: &&HostRoot| Arc::strong_count(&it.root) == 1 && executable.is_in(&it.root);
         if self.unit.pod.is_none()
             && let Some(root) = drive.roots.borrow().iter().find(is_reusable)
         {
-            return Ok(root.clone());
+            return Ok(self.attach(root.clone(), machine));
         }
         let hosts = match &self.unit.pod {
             Some(pod) if !pod.hosts.is_empty() => pod.hosts.clone(),
@@ -174,16 +247,31 @@ impl Execution<'_> {
             root.add_file(Path::new(KUBECONFIG), &kubeconfig.text)?;
         }
         let Some(pod) = &self.unit.pod else {
-            let root = Arc::new(root);
+            let root = HostRoot { disk: machine.disk.of_root(&root)?, root: Arc::new(root) };
             drive.roots.borrow_mut().push(root.clone());
-            return Ok(root);
+            return Ok(self.attach(root, machine));
         };
+        let mut others = Vec::<(Rc<Drive>, Disk)>::new();
         for mount in &pod.mounts {
             let volume = programs().drive(&mount.volume)?;
-            let mut other = volume.machine.disk.clone();
-            let disk = if std::ptr::eq(&*volume, drive) { &mut machine.disk } else { &mut other };
+            let disk = if std::ptr::eq(&*volume, drive) {
+                &mut machine.disk
+            } else {
+                let index = others.iter().position(|(known, _)| Rc::ptr_eq(known, &volume));
+                let index = index.unwrap_or_else(|| {
+                    others.push((volume.clone(), volume.machine.disk.unmounted()));
+                    others.len() - 1
+                });
+                &mut others[index].1
+            };
             disk.mount_part(&mut root, &mount.sub_path, &mount.path, mount.is_read_only)?;
+            if !mount.is_read_only {
+                volume.host.replace(self.unit.host.clone());
+            }
         }
+        others.into_iter().for_each(|(_, disk)| machine.disk.attach(disk));
+        // A restarted container gets a new root, so this disk only passes on errors and latency.
+        machine.disk.attach(machine.disk.of_root(&root)?);
         // A container runtime creates a missing working directory.
         if let Some(directory) = pod.command.directory.as_ref().map(Path::new)
             && root.find(directory).is_none()
@@ -191,5 +279,13 @@ impl Execution<'_> {
             root.create_folder(directory)?;
         }
         Ok(Arc::new(root))
+    }
+
+    fn attach(&self, HostRoot { root, disk }: HostRoot, machine: &mut Machine) -> Arc<Root> {
+        if let Some(directory) = &self.program.command.directory {
+            root.keep(&root.resolve(directory).unwrap_or(directory.clone()));
+        }
+        machine.disk.attach(disk);
+        root
     }
 }

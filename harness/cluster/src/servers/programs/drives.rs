@@ -3,7 +3,7 @@
 //! Each disk replaces a host's or a volume's directory, so the test and the kubelet keep using
 //! ordinary paths.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,18 +14,23 @@ use std::time::Duration;
 use harness_sim::Process;
 use harness_sim::posix::unsimulated;
 use harness_sim::program_driver::outside;
-use harness_vtime::{Disk, Machine, Network, Root, Store, export_files};
+use harness_vtime::{Damage as DiskDamage, Disk, Machine, Network, Root, Store, export_files};
 use tokio::sync::watch;
 
+use super::exec::Requests;
 use super::names::Names;
-use super::program::Content;
+use super::program::Program;
 use super::start::Start;
 use super::{container, prepared};
 use crate::hosts::unit::Unit;
 use crate::hosts::user_code::user_code;
 use crate::model::pod::Mount;
+use crate::model::schedule::Damage;
 use crate::state::report::{fail, report};
 use crate::state::{self, config, world};
+
+/// The share of power losses that leave zeros, in a run without a schedule.
+const ZEROS_RATE: f64 = 0.1;
 
 /// What the programs of a run share.
 #[derive(Default)]
@@ -37,6 +42,9 @@ pub(crate) struct Programs {
     /// The simulated processes whose real processes still exist.
     pub(super) drivers: RefCell<Vec<Weak<Process>>>,
     pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
+    pub(super) requests: Requests,
+    /// The hosts whose own program is running.
+    pub(super) servers: RefCell<BTreeMap<String, Weak<Process>>>,
 }
 
 pub(crate) fn programs() -> Rc<Programs> {
@@ -46,12 +54,28 @@ pub(crate) fn programs() -> Rc<Programs> {
 /// A disk, which outlives the programs that use it.
 pub(super) struct Drive {
     pub machine: Machine,
-    /// The host whose program has last used it as `/data`.
-    host: RefCell<String>,
+    /// The host whose program has last written to it.
+    pub host: RefCell<String>,
+    /// See [`Program::is_repaired`].
+    is_repaired: Cell<bool>,
     /// The hashes of what programs have added to it.
     contents: RefCell<BTreeSet<u64>>,
     /// The root file systems of a host's programs. They survive a restart. A pod gets a new one.
-    pub roots: RefCell<Vec<Arc<Root>>>,
+    pub roots: RefCell<Vec<HostRoot>>,
+}
+
+#[derive(Clone)]
+pub(super) struct HostRoot {
+    pub root: Arc<Root>,
+    /// What programs have written to it.
+    pub disk: Disk,
+}
+
+impl Drive {
+    fn disks(&self) -> Vec<Disk> {
+        let roots = self.roots.borrow();
+        [&self.machine.disk].into_iter().chain(roots.iter().map(|it| &it.disk)).cloned().collect()
+    }
 }
 
 impl Programs {
@@ -67,10 +91,12 @@ impl Programs {
     }
 
     /// Returns the disk that a unit's program has at `/data`, with the program's files on it.
-    pub(super) fn data_drive(&self, unit: &Unit, content: &Content) -> io::Result<Rc<Drive>> {
+    pub(super) fn data_drive(&self, unit: &Unit, program: &Program) -> io::Result<Rc<Drive>> {
+        let content = &program.content;
         let directory = self.data_directory(unit);
         let drive = self.new_drive(&directory)?;
         drive.host.replace(unit.host.clone());
+        drive.is_repaired.set(drive.is_repaired.get() || program.is_repaired);
         if drive.contents.borrow_mut().insert(prepared::hash(content)) {
             let date = Duration::from_nanos(world().wall().0 as u64) - world().now();
             content.add_to(&drive.machine, date)?;
@@ -89,6 +115,7 @@ impl Programs {
         let drive = Rc::new(Drive {
             machine: Machine::new(self.store.get().expect("it was just set"))?,
             host: RefCell::default(),
+            is_repaired: Cell::new(false),
             contents: RefCell::default(),
             roots: RefCell::default(),
         });
@@ -99,21 +126,13 @@ impl Programs {
     fn data_directory(&self, unit: &Unit) -> PathBuf {
         let Some(pod) = &unit.pod else { return Path::new("hosts").join(&unit.host) };
         let writable = || pod.mounts.iter().filter(|mount| !mount.is_read_only);
-        let persistent = || writable().filter(|mount| mount.is_persistent);
+        let mut persistent = writable().filter(|mount| mount.is_persistent);
         let is_at_data = |mount: &&Mount| mount.path == Path::new(Disk::PATH);
-        let Some(data) = writable().find(is_at_data).or(persistent().next()) else {
+        let Some(data) = writable().find(is_at_data).or(persistent.next()) else {
             return Path::new("containers")
                 .join(&pod.uid)
                 .join(&user_code().env().identity().process);
         };
-        if let Some(other) = persistent().find(|mount| mount.volume != data.volume) {
-            report().warn(format!(
-                "power losses and disk faults affect the volume of {} at {}, but not the one at {}",
-                unit.name,
-                data.path.display(),
-                other.path.display()
-            ));
-        }
         data.volume.clone()
     }
 
@@ -131,34 +150,36 @@ impl Programs {
     }
 
     fn lose_power(&self, host: &str, index: usize, drive: &Drive) -> io::Result<()> {
-        let disk = &drive.machine.disk;
-        let loss = if self.loses_all_unsynced_writes() {
-            disk.lose_all_unsynced()?
-        } else {
-            let stream = format!("power loss {} of disk {index} on {host}", world().boot(host));
-            disk.lose_power(world().rng(&stream).bits())?
-        };
-        if let Some(text) = loss.describe(host) {
-            report().detail(text);
-        }
-        for root in drive.roots.borrow().iter() {
-            root.reboot();
-            if let Some(path) = root.written_file() {
-                report().warn(format!(
-                    "the power loss of {host} spares {}, because only /data loses unsynced writes",
-                    path.display()
-                ));
+        let stream = format!("power loss {} of disk {index} on {host}", world().boot(host));
+        let mut rng = world().rng(&stream);
+        for disk in drive.disks() {
+            let random = DiskDamage::Random(rng.bits());
+            let damage = match &config().schedule {
+                None => rng.chance(ZEROS_RATE).then_some(Damage::Zeros),
+                // The systematic stages of a search share one seed. If that kept the writes, none of them would lose any.
+                Some(schedule) => {
+                    schedule.damage.or(schedule.seed.is_none().then_some(Damage::All))
+                }
+            };
+            let damage = match damage {
+                Some(Damage::Zeros) if drive.is_repaired.get() => Some(Damage::Data),
+                other => other,
+            };
+            if let Some(text) = disk.lose_power(damage.map_or(random, on_disk))?.describe(host) {
+                report().detail(text);
             }
         }
+        drive.roots.borrow().iter().for_each(|it| it.root.reboot());
         Ok(())
     }
 
-    /// The systematic stages of a search share one seed. If that seed kept the writes, none of them would lose any.
-    fn loses_all_unsynced_writes(&self) -> bool {
-        config()
-            .schedule
-            .as_ref()
-            .is_some_and(|schedule| schedule.seed.is_none() || schedule.loses_all_writes)
+    /// Returns the damages that would now leave a host's files in another state than a kill or a total loss.
+    pub fn distinct_damages(&self, host: &str) -> Vec<Damage> {
+        let drives = self.drives.borrow();
+        let own = drives.values().filter(|drive| *drive.host.borrow() == host);
+        let disks = Vec::from_iter(own.flat_map(|drive| drive.disks()));
+        let is_distinct = |damage: &Damage| disks.iter().any(|it| it.is_distinct(on_disk(*damage)));
+        Damage::ALL.into_iter().filter(is_distinct).collect()
     }
 
     /// Copies each program's `/data` into `directory`.
@@ -170,5 +191,14 @@ impl Programs {
             }
         }
         Ok(())
+    }
+}
+
+fn on_disk(damage: Damage) -> DiskDamage {
+    match damage {
+        Damage::All => DiskDamage::All,
+        Damage::Data => DiskDamage::Data,
+        Damage::Torn => DiskDamage::Torn,
+        Damage::Zeros => DiskDamage::Zeros,
     }
 }

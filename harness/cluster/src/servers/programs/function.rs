@@ -3,20 +3,19 @@
 //! The binary is started again, and a constructor calls the function before the test harness's
 //! `main` can run. A variable has the function's address, relative to that constructor.
 
-use std::ffi::{c_char, c_int};
-use std::io::Write;
-use std::panic::{self, PanicHookInfo};
+use std::ffi::{OsString, c_char, c_int};
+use std::panic;
+use std::path::Path;
 use std::process::{ExitCode, Termination};
+
+use harness_sim::posix::unsimulated;
 
 use super::Program;
 
-const VARIABLE: &str = "ANATOMY_FUNCTION";
-/// Starts the line with which the process reports a panic. The message follows as a JSON string.
-const PANIC_MARKER: &str = "\u{1}panic ";
+pub(super) const VARIABLE: &str = "ANATOMY_FUNCTION";
+const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
 /// The exit status of a Rust program after a panic.
 const PANIC_STATUS: i32 = 101;
-/// A longer message would not fit into one line of output.
-const MESSAGE_MAX: usize = 600;
 
 /// glibc passes `argc`, `argv` and `envp`.
 type Constructor = unsafe extern "C" fn(c_int, *const *const c_char, *const *const c_char);
@@ -39,7 +38,7 @@ impl Program {
     /// The function shares no memory with the test, so configure it with [`env`](Self::env),
     /// [`args`](Self::args) and [`file`](Self::file).
     ///
-    /// An error or a panic fails the test, unless the host [restarts on errors](crate::Sim::restart_on_error).
+    /// A panic in any thread fails the test. So does an error, unless the host [restarts on errors](crate::Sim::restart_on_error).
     ///
     /// ```no_run
     /// use anatomy_cluster::{Program, sim};
@@ -66,13 +65,21 @@ impl Program {
             Ok(path) => Program::new(path).env(VARIABLE, entry),
             Err(error) => Program::unavailable("", format!("cannot find the test binary: {error}")),
         };
-        program.named("the function")
+        let set_path = |program: Program, path| program.env(LIBRARY_PATH, path);
+        library_path().into_iter().fold(program, set_path).named("the function")
     }
 }
 
-/// Returns the message and location of the panic that a line of output reports.
-pub(super) fn reported_panic(line: &str) -> Option<String> {
-    serde_json::from_str(line.strip_prefix(PANIC_MARKER)?).ok()
+/// Returns those directories of Cargo's library path from which this process has loaded a library. The others
+/// would only make a run depend on where the package is.
+fn library_path() -> Option<OsString> {
+    let maps = unsimulated(|| std::fs::read_to_string("/proc/self/maps")).ok()?;
+    let files = maps.lines().filter_map(|line| Some(Path::new(&line[line.find('/')?..])));
+    let own = std::env::current_exe().ok()?;
+    let loaded = Vec::from_iter(files.filter(|file| *file != own).filter_map(Path::parent));
+    let mut used = Vec::from_iter(std::env::split_paths(&std::env::var_os(LIBRARY_PATH)?));
+    used.retain(|directory| directory.canonicalize().is_ok_and(|it| loaded.contains(&&*it)));
+    std::env::join_paths(used).ok().filter(|path| !path.is_empty())
 }
 
 fn base() -> *const () {
@@ -123,11 +130,6 @@ unsafe extern "C" fn enter(argc: c_int, argv: *const *const c_char, envp: *const
     }
     // SAFETY: the call takes no pointer. Rust's runtime does the same before `main`.
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
-    let default_hook = panic::take_hook();
-    panic::set_hook(Box::new(move |info| {
-        default_hook(info);
-        report_panic(info);
-    }));
 
     // SAFETY: `Program::function` in this same binary has computed the offsets of a `Caller` and its `main`.
     let result =
@@ -135,16 +137,4 @@ unsafe extern "C" fn enter(argc: c_int, argv: *const *const c_char, envp: *const
     // `ExitCode` does not expose its number.
     let status = result.ok().and_then(|code| (0..=u8::MAX).find(|status| code == (*status).into()));
     std::process::exit(status.map_or(PANIC_STATUS, i32::from))
-}
-
-fn report_panic(info: &PanicHookInfo<'_>) {
-    let payload = info.payload();
-    let owned = payload.downcast_ref::<String>().map(String::as_str);
-    let text = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or("panicked");
-    let mut message = String::from_iter(text.chars().take(MESSAGE_MAX));
-    if let Some(location) = info.location() {
-        message += &format!(" ({location})");
-    }
-    let line = format!("\n{PANIC_MARKER}{}\n", serde_json::Value::from(message));
-    _ = std::io::stderr().write_all(line.as_bytes());
 }

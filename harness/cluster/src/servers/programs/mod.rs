@@ -4,19 +4,22 @@
 //! special case for it.
 //!
 //! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
+//! * `driver` executes a program once, and `supervisor` handles its output, signals, `panics` and `start`.
+//! * `exec` passes the commands of probes and hooks to the driver of a pod.
 //! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
-//! * `driver` executes a program once, and `supervisor` handles its output, signals and `start`.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
 //! * `container` and `prepared` work outside the run: they start processes, and cache prepared disks.
 
 mod container;
 mod driver;
 pub(crate) mod drives;
+mod exec;
 #[expect(unsafe_code, reason = "calls a function by its address")]
 mod function;
 pub(crate) mod host;
 mod migrations;
 mod names;
+mod panics;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod pod;
 mod postgres;

@@ -3,7 +3,14 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use harness_env::host::BoxFuture;
+use harness_sim::ProcessId;
+use tokio::sync::oneshot;
+
 use super::Program;
+use super::driver::{self, Purpose};
+use super::drives::programs;
+use super::exec::Request;
 use crate::hosts::launch::erase;
 use crate::hosts::units::units;
 use crate::model::pod::ContainerCommand;
@@ -14,9 +21,16 @@ pub(crate) fn add_image(name: &str, program: Program) {
     let main = erase(async move |env| {
         let unit = units().caller().expect("a container has a unit");
         let pod = unit.pod.as_ref().expect("a container has a pod");
-        program.clone().in_container(&pod.command).run(&env).await
+        let program = program.clone().in_container(&pod.command);
+        driver::run(&program, &env, Purpose::Pod).await.map(drop)
     });
-    image::add(name, main, true);
+    image::add(name, main, Some(exec));
+}
+
+fn exec(process: ProcessId, words: Vec<String>) -> BoxFuture<'static, Result<(), String>> {
+    let (result, ended) = oneshot::channel();
+    programs().requests.send(process, Request { words, result });
+    Box::pin(async { ended.await.unwrap_or(Err("the container has ended".to_owned())) })
 }
 
 impl Program {

@@ -25,8 +25,13 @@ const INITDB: [&str; 7] = [
 ];
 
 /// None of these changes what the server promises about durability.
-const DEFAULTS: [(&str, &str); 3] =
-    [("listen_addresses", "0.0.0.0"), ("shared_buffers", "16MB"), ("unix_socket_directories", "")];
+const DEFAULTS: [(&str, &str); 4] = [
+    ("listen_addresses", "0.0.0.0"),
+    // On a full disk, the server would otherwise recover again every few milliseconds.
+    ("restart_after_crash", "off"),
+    ("shared_buffers", "16MB"),
+    ("unix_socket_directories", ""),
+];
 
 /// The installed PostgreSQL server, for [`Sim::program`](crate::Sim::program).
 ///
@@ -154,7 +159,6 @@ impl Postgres {
             stale_files: vec!["postgres/postmaster.pid".into()],
             // As in the official image. `SIGTERM` would wait for all clients to disconnect.
             stop_signal: libc::SIGINT,
-            outlasts_disk_faults: true,
             ..server
         })
     }

@@ -28,8 +28,8 @@ pub struct Program {
     pub(super) stop_signal: i32,
     /// Files on the disk that are removed before each start.
     pub(super) stale_files: Vec<PathBuf>,
-    /// Whether it starts again after it has exited because of a disk fault, as under systemd.
-    pub(super) outlasts_disk_faults: bool,
+    /// Whether an administrator would cut the zeros that a power loss can leave off its log.
+    pub(super) is_repaired: bool,
     /// Why a recipe cannot run.
     pub(super) problem: Option<String>,
 }
@@ -70,7 +70,7 @@ impl Program {
             port: None,
             stop_signal: libc::SIGTERM,
             stale_files: Vec::new(),
-            outlasts_disk_faults: false,
+            is_repaired: false,
             problem: None,
         }
     }
@@ -94,7 +94,8 @@ impl Program {
 
     /// Sets the working directory. A relative path starts at `/data`.
     ///
-    /// Pass `env!("CARGO_MANIFEST_DIR")` for a service that reads its configuration from your package.
+    /// Pass `env!("CARGO_MANIFEST_DIR")` for a service that reads its configuration from your package. Its
+    /// writes there stay private, and faults reach them as in `/data`.
     pub fn current_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.command.directory = Some(path.into());
         self

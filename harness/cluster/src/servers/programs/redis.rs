@@ -8,7 +8,8 @@ const DEFAULT_PORT: &str = "6379";
 
 /// The installed Redis server, for [`Sim::program`](crate::Sim::program).
 ///
-/// It has Redis's own defaults, so a kill loses all writes since the last snapshot.
+/// It has Redis's own defaults, so a kill loses all writes since the last snapshot. Zeros that a power
+/// loss leaves at the end of its log are cut off, as by `redis-check-aof --fix`.
 ///
 /// ```
 /// let redis = anatomy_cluster::Redis::new().set("appendonly", "yes").set("appendfsync", "always");
@@ -76,7 +77,7 @@ impl From<&Redis> for Program {
         let server =
             Program::new(SERVER).arg("/data/redis.conf").file("redis.conf", redis.configuration());
         match server.command.find() {
-            Ok(_) => Program { outlasts_disk_faults: true, ..server },
+            Ok(_) => Program { is_repaired: true, ..server },
             Err(_) => Program::unavailable(SERVER, NOT_INSTALLED.to_owned()),
         }
     }

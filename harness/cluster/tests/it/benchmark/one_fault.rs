@@ -74,15 +74,22 @@ pub async fn acknowledgement_before_sync(sim: Sim, version: Version) -> Result {
         let expected = promised.get();
         assert!(log.len().await? >= expected, "an acknowledged write is lost");
         serve(async move |_| {
-            let size = log.len().await.unwrap();
-            // The disk may be full.
+            // The disk may be failing or full.
+            let size = loop {
+                match log.len().await {
+                    Ok(size) => break size,
+                    Err(_) => sleep(secs(1)).await,
+                }
+            };
             while log.write_at(size, b"x").await.is_err() {
                 sleep(secs(1)).await;
             }
             let log = log.clone();
             let group_commit = tokio::spawn(async move {
                 sleep(millis(10)).await;
-                log.sync().await.unwrap();
+                while log.sync().await.is_err() {
+                    sleep(secs(1)).await;
+                }
             });
             if version == Fixed {
                 _ = group_commit.await;

@@ -248,7 +248,13 @@ pub async fn pause_between_lease_check_and_write(sim: Sim, version: Version) -> 
             sleep(millis(500)).await;
         }
     });
-    minute_of_any_chaos(sim, ["a", "b"]).await;
+    // The checkpoints are real files, which disk faults cannot reach.
+    let on_disks = [Chaos::PowerLoss, Chaos::SlowDisk, Chaos::FullDisk, Chaos::FailingDisk];
+    let kinds = Vec::from_iter(Chaos::ANY.iter().copied().filter(|kind| !on_disks.contains(kind)));
+    sim.chaos(["a", "b"], &kinds);
+    sleep(secs(60)).await;
+    sim.heal();
+    sleep(secs(15)).await;
     assert!(generations.borrow().is_sorted(), "a stale checkpoint replaced a newer one");
     Ok(())
 }

@@ -3,7 +3,7 @@
 use harness_env::Rng;
 
 use crate::model::kinds::Action;
-use crate::model::schedule::{Call, Fault, Moment, Schedule};
+use crate::model::schedule::{Call, Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::{Choice, Durations};
 use crate::search::shared::points::{Class, Point};
 use crate::search::shared::trace::Trace;
@@ -64,6 +64,9 @@ pub(super) fn action_cost(action: Action, moment: &Moment) -> u32 {
         // A run has only a few of these points.
         (_, Moment::Time(_)) => 0,
         (Action::FillDisk, Moment::Call(_, Call::Sync | Call::FileChange)) => 0,
+        (Action::FailDisk, Moment::Call(_, Call::DuringSync)) => 0,
+        // A full disk fails the same calls.
+        (Action::FailDisk, Moment::Call(_, Call::FileChange)) => 1,
         // No datagram need be under way.
         (Action::Duplicate | Action::Reorder, Moment::DuringPrevious) => 3,
         _ => action.traits().call_cost,
@@ -97,16 +100,18 @@ impl Plan {
         for Candidate { base, point, choice, cost, .. } in
             candidates.drain(..budget.min(plan.candidates))
         {
-            let Choice { action, peer, duration } = choice;
+            let Choice { action, peer, duration, damage } = choice;
             let mut schedule = base.clone();
-            // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave it to the seed.
-            schedule.loses_all_writes |= action == Action::PowerOff && duration == durations.short;
+            // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave `Env::disk` to the seed.
+            let loses_all = action == Action::PowerOff && duration == durations.short;
+            schedule.damage = schedule.damage.or(damage).or(loses_all.then_some(Damage::All));
             schedule.faults.push(Fault {
                 action,
                 victim: point.victim.clone(),
                 peer: peer.cloned(),
                 moment: point.moment.clone(),
                 words: Vec::new(),
+                file: None,
                 duration,
             });
             plan.schedules.push(schedule);

@@ -5,19 +5,14 @@ use std::time::Duration;
 use harness_env::Rng;
 
 use crate::model::kinds::Action;
-use crate::model::schedule::{Fault, Moment, Schedule};
+use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::{Durations, is_instant, whole_millis};
 use crate::search::shared::trace::Trace;
 
 const RANDOM_FAULTS_MAX: u64 = 6;
 
 /// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
-pub(crate) fn schedule(
-    base: &Schedule,
-    baseline: &Trace,
-    durations: Durations,
-    seed: u64,
-) -> Schedule {
+pub(crate) fn schedule(baseline: &Trace, durations: Durations, seed: u64) -> Schedule {
     let rng = &mut Rng::from_key(seed);
     let Durations { short, long } = durations;
     let points = &baseline.points;
@@ -48,15 +43,18 @@ pub(crate) fn schedule(
             peer,
             moment,
             words: Vec::new(),
+            file: None,
             duration,
         });
     }
+    let has_power_loss = faults.iter().any(|fault| fault.action == Action::PowerOff);
     Schedule {
         faults,
         splits_reads: rng.chance(0.3),
         yields_at_locks: rng.chance(0.5),
+        // The seed itself can choose each other damage.
+        damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),
-        ..base.clone()
     }
 }
 

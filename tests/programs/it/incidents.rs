@@ -1,0 +1,203 @@
+//! What goes wrong in a real program fails the test, even if its exit status does not show it.
+
+use anatomy_cluster::{Chaos, Postgres, Program, sim};
+use tokio::time::sleep;
+
+use crate::{assert_contains, postgres, secs, shell, shell_on};
+
+fn failure(program: &Program, restarts: bool) -> Option<String> {
+    let result = sim().try_run(async |sim| {
+        sim.program("app", program);
+        if restarts {
+            sim.restart_on_error("app");
+        }
+        sleep(secs(3)).await;
+        Ok(())
+    });
+    result.err().map(|failure| failure.message)
+}
+
+fn panic_in_a_thread() {
+    match std::env::var("HOOK").as_deref() {
+        Ok("own") => std::panic::set_hook(Box::new(|_| eprintln!("we are sorry"))),
+        Ok("silent") => std::panic::set_hook(Box::new(|_| ())),
+        _ => {}
+    }
+    _ = std::thread::spawn(|| panic!("the ledger does not balance")).join();
+}
+
+#[test]
+fn panic_in_a_thread_fails_the_test_with_any_hook() {
+    if std::env::var_os("HOOK").is_some() {
+        return panic_in_a_thread();
+    }
+    require!();
+    let test = "incidents::panic_in_a_thread_fails_the_test_with_any_hook";
+    let binary =
+        Program::new(std::env::current_exe().unwrap()).args(["--exact", test, "--nocapture"]);
+    let child = shell("\"$0\" \"$@\"; sleep 9").arg(std::env::current_exe().unwrap());
+    let child = child.args(["--exact", test, "--nocapture"]);
+    for program in [Program::function(panic_in_a_thread), binary, child] {
+        for (hook, expected) in [
+            (
+                "default",
+                "app panicked: the ledger does not balance (tests/programs/it/incidents.rs:",
+            ),
+            ("own", "we are sorry"),
+            ("silent", "app panicked"),
+        ] {
+            for restarts in [false, true] {
+                let message = failure(&program.clone().env("HOOK", hook), restarts);
+                assert_contains(message.unwrap_or_default(), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn restart_on_error_excuses_an_exit_but_no_crash() {
+    require!();
+    for exits in [shell("exit 3"), Program::function(|| -> () { panic!("no database") })] {
+        assert_eq!(failure(&exits, true), None);
+    }
+    let overflows = Program::function(|| {
+        #[expect(unconditional_recursion, reason = "it is meant to crash")]
+        fn descend(depth: u64) -> u64 {
+            std::hint::black_box(descend(depth + 1)) + 1
+        }
+        descend(0);
+    });
+    for (crashes, expected) in [
+        (overflows, "SIGSEGV"),
+        (Program::function(|| -> () { std::process::abort() }), "SIGABRT"),
+        (shell("sh -c 'kill -SEGV $$'; sleep 9"), "a subprocess of sh has ended with signal 11"),
+        (shell("sh -c 'kill -BUS $$'"), "SIGBUS"),
+    ] {
+        assert_contains(failure(&crashes, true).unwrap_or_default(), expected);
+    }
+}
+
+#[test]
+fn exit_status_after_sigterm_is_not_a_failure() {
+    require!();
+    sim().budget(5).search(async |sim| {
+        sim.program("app", shell("trap 'exit 1' TERM; sleep 999 & wait"));
+        sleep(secs(1)).await;
+        sim.chaos("app", &[Chaos::Terminate]);
+        sleep(secs(5)).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn daemon_is_not_killed_silently() {
+    require!();
+    for script in ["sleep 999 &", "(sleep 1; echo alive) & sleep 0.5", "setsid -f sleep 999"] {
+        let message = failure(&shell(script), false).unwrap_or_default();
+        assert_contains(message, "inconclusive: sh on app has left a process running");
+    }
+    for script in ["sleep 1 & wait", "sleep 999 & kill $!; wait", "echo a | cat"] {
+        assert_eq!(failure(&shell(script), false), None, "{script}");
+    }
+}
+
+#[test]
+fn signal_to_the_server_of_a_host_is_refused() {
+    require!(postgres::installed());
+    let result = sim().try_run(async |sim| {
+        sim.program("db", Postgres::new()).await;
+        shell_on(sim, "db", "kill -0 $(head -1 postgres/postmaster.pid)").await?;
+        sim.note("asked", true);
+        shell_on(sim, "db", "kill -HUP $(head -1 postgres/postmaster.pid)").await
+    });
+    let failure = result.unwrap_err();
+    assert_contains(&failure.message, "inconclusive: sh on db has sent a signal that cannot reach");
+    assert_contains(failure, "asked: true");
+}
+
+#[test]
+fn output_is_complete_or_an_error() {
+    require!();
+    sim().run(async |sim| {
+        shell_on(sim, "app", "seq 30000; head -c 50000 /dev/zero | tr '\\0' x").await?;
+        let events = sim.events();
+        assert!(events.iter().any(|event| event.message == "1"));
+        assert!(events.iter().any(|event| event.message.len() == 50_000));
+        Ok(())
+    });
+    let result = sim().try_run(async |sim| {
+        assert_eq!(shell_on(sim, "app", "head -c 20000000 /dev/zero").await?.len(), 20_000_000);
+        Ok(sim.events().len())
+    });
+    assert_contains(result.unwrap_err().message, "a program has printed a line above 1 MiB");
+}
+
+#[test]
+fn kill_loses_no_line() {
+    require!();
+    let pin = "kill app before its 1st change of file, for 45s";
+    sim().schedule(pin).search(async |sim| {
+        sim.program("app", shell("sleep 1; echo whole; printf part; echo > file"));
+        sim.chaos("app", Chaos::ANY);
+        sleep(secs(2)).await;
+        assert_contains(crate::output(sim), "whole");
+        assert_contains(crate::output(sim), "part");
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn passing_calls_to_the_simulator_does_not_count_as_being_busy() {
+    require!();
+    sim().cpu_limit(secs(1)).run(async |sim| {
+        shell_on(sim, "app", "dd if=/dev/zero of=f bs=64 count=200000").await?;
+        assert_eq!(sim.dir("app").join("f").metadata()?.len(), 12_800_000);
+        Ok(())
+    });
+}
+
+#[test]
+fn device_and_inode_numbers_do_not_depend_on_earlier_runs() {
+    require!();
+    let numbers = || {
+        let script = "touch a /tmp/b; stat -c %d:%i a /tmp/b /etc/passwd /dev/null a";
+        sim().run(async |sim| shell_on(sim, "app", script).await).value
+    };
+    let first = numbers();
+    assert_eq!(first, numbers());
+    let lines = Vec::from_iter(first.lines());
+    assert_eq!(std::collections::BTreeSet::from_iter(&lines).len(), 4, "{first}");
+    assert_eq!(lines[0], lines[4]);
+}
+
+#[test]
+fn exec_probe_runs_in_the_container() {
+    require!();
+    let pod = |command: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: web}}, spec: {{containers: [{{name: web, image: web,
+            env: [{{name: MARK, value: /tmp/up}}], readinessProbe: {{exec: {{command: {command}}}, periodSeconds: 1}}}}]}}}}"
+        )
+    };
+    let readiness = |command: &str| {
+        sim().nodes(1).try_run(async |sim| {
+            sim.program_image("web", shell("sleep 20; touch /tmp/up; sleep 999"));
+            sim.kubectl().apply(&pod(command)).await?;
+            let mut seen = Vec::new();
+            for _ in 0..2 {
+                sleep(secs(15)).await;
+                let pods = sim.kubectl().get("pods").await?;
+                seen.push(pods["items"][0]["status"]["containerStatuses"][0]["ready"] == true);
+            }
+            Ok(seen)
+        })
+    };
+    assert_eq!(readiness("[/image/bin/sh, -c, 'test -e $MARK']").unwrap().value, [false, true]);
+    assert_eq!(readiness("['false']").unwrap().value, [false, false]);
+    assert_eq!(readiness("[sh, -c, 'sleep 5; true']").unwrap().value, [false, false]);
+    assert_contains(
+        readiness("[missing]").unwrap_err().message,
+        "inconclusive: web#1 cannot run `missing`",
+    );
+}
