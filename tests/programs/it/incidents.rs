@@ -63,7 +63,7 @@ fn restart_on_error_excuses_an_exit_but_no_crash() {
     let overflows = Program::function(|| {
         #[expect(unconditional_recursion, reason = "it is meant to crash")]
         fn descend(depth: u64) -> u64 {
-            std::hint::black_box(descend(depth + 1)) + 1
+            std::hint::black_box(descend(depth + 1)) + depth
         }
         descend(0);
     });
