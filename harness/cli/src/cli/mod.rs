@@ -55,7 +55,7 @@ pub fn main() -> ExitCode {
         dispatch(arguments, Runner::Simulator, Engine::of_workers).unwrap_or_else(|error| {
             error.print();
             if error.code() != 0 && words.get(1).is_some_and(|word| word == "test") {
-                test::junit::replace_earlier(&words, &error.text());
+                test::earlier_result::invalidate(&words, &error.text());
             }
             error.code()
         });

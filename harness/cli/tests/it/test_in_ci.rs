@@ -149,6 +149,29 @@ fn sighup_writes_the_results_unless_it_is_ignored() {
 }
 
 #[test]
+fn wrong_usage_leaves_no_earlier_pass_and_touches_no_other_file() {
+    let json = r#"{"format": 1, "generated_by": "anatomy", "verdict": "passed"}"#;
+    let page = format!("<!doctype html>\n{COMMENT}\n<title>a: anatomy findings</title>");
+    for (text, is_result) in [
+        (json.to_owned(), true),
+        (page.clone(), true),
+        (json.replace("anatomy", "me"), false),
+        (json.replace('1', "2"), false),
+        (json.replace("verdict", "scenario"), false),
+        (page.replace(COMMENT, ""), false),
+        (page.replace("findings", "report"), false),
+    ] {
+        for options in ["--json r --wrong", "--html=r --install missing -- true"] {
+            let line = format!(
+                r#"cd "$OUT"; printf %s '{text}' >r; anatomy test {options}; echo $?; cat r"#
+            );
+            let left = if is_result { "" } else { &text };
+            assert_eq!(shell(&line).output, format!("2\n{left}"), "{options}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn earlier_pass_survives_neither_a_full_disk_nor_lost_workers() {
     if !can_run_python() {

@@ -212,7 +212,9 @@ impl Failure {
         self.0.runs == 0
     }
 
-    pub(crate) fn can_be_accepted(&self) -> bool {
+    /// Returns whether injected faults have led to it. Only such a finding can be accepted or confirmed.
+    #[doc(hidden)]
+    pub fn can_be_accepted(&self) -> bool {
         !self.0.schedule.0.is_empty() && self.check() != HOST && !self.0.is_incomplete_replay
     }
 

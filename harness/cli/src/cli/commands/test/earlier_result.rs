@@ -7,7 +7,40 @@ use std::path::Path;
 use harness_scenario::mark;
 
 use super::settings::STANDARD_STREAM;
+use super::{junit, verdict};
 use crate::cli::output;
+
+/// Invalidates the earlier results that a command line names, after it has ended with `error`. A JUnit result gets
+/// the error, and the others are emptied. It takes the words, because the error can be that they do not parse.
+pub fn invalidate(words: &[String], error: &str) {
+    for path in ["--json", "--junit", "--html"].into_iter().flat_map(|it| values(words, it)) {
+        // The error can be the refusal of this very file, so the mark alone does not make it ours to change.
+        let Some(text) = read_marked(path) else { continue };
+        // The message and the exit status already say that the test has failed, so these may fail silently.
+        if verdict::is_json(&text) || verdict::is_html(&text) {
+            discard(path);
+        } else if junit::is_result(&text) {
+            let _ = replace(path, &junit::of_error(words, error));
+        }
+    }
+}
+
+/// Returns the paths that a command line gives to an option.
+fn values<'a>(words: &'a [String], option: &'a str) -> impl Iterator<Item = &'a Path> {
+    let options = words.split(|it| it == "--").next().unwrap_or_default();
+    let values = options.iter().enumerate().filter_map(move |(index, word)| {
+        match word.strip_prefix(option)? {
+            "" => options.get(index + 1).map(String::as_str),
+            rest => rest.strip_prefix('='),
+        }
+    });
+    values.map(Path::new)
+}
+
+fn read_marked(path: &Path) -> Option<String> {
+    let is_file = path != Path::new(STANDARD_STREAM) && path.is_file();
+    is_file.then(|| fs::read_to_string(path).ok())?.filter(|text| mark::is_in(text.as_bytes()))
+}
 
 /// Replaces a result file. If that fails, as on a full disk, it frees the earlier result's space and tries again.
 pub fn replace(path: &Path, text: &str) -> io::Result<()> {

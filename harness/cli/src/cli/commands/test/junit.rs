@@ -2,11 +2,6 @@
 //!
 //! CI systems keep only the first of several cases with one name, so a name has the test, its shard and the finding.
 
-use std::path::Path;
-
-use harness_scenario::mark;
-
-use super::settings::STANDARD_STREAM;
 use super::verdict::{Finding, Verdict};
 use crate::cli::commands::junit::{Case, opening_tag, suite};
 
@@ -36,24 +31,13 @@ pub fn of(verdict: &Verdict, name: &str, seconds: f64) -> String {
     suite(SUITE, cases, seconds)
 }
 
-/// Replaces the result of an earlier test by this error, if the command line names its file.
-pub fn replace_earlier(words: &[String], error: &str) {
-    let options = Vec::from_iter(words.iter().skip(1).take_while(|it| *it != "--"));
-    let mut paths = options.iter().enumerate().filter_map(|(index, word)| match word.as_str() {
-        "--junit" => options.get(index + 1).map(|it| it.as_str()),
-        word => word.strip_prefix("--junit="),
-    });
-    let is_result = |path: &&str| {
-        *path != STANDARD_STREAM
-            && Path::new(path).is_file()
-            && std::fs::read_to_string(path).is_ok_and(|text| {
-                mark::is_in(text.as_bytes()) && text.contains(&opening_tag(SUITE))
-            })
-    };
-    if let Some(path) = paths.next_back().filter(is_result) {
-        let message = error.lines().next().unwrap_or_default();
-        let case = Case::error(&words.join(" "), message, error).of_type("usage");
-        // The message and the exit status say that the test has failed.
-        let _ = super::earlier_result::replace(Path::new(path), &suite(SUITE, vec![case], 0.0));
-    }
+/// Returns the result of a command line that has ended with this error.
+pub fn of_error(words: &[String], error: &str) -> String {
+    let message = error.lines().next().unwrap_or_default();
+    suite(SUITE, vec![Case::error(&words.join(" "), message, error).of_type("usage")], 0.0)
+}
+
+/// Returns whether a marked file is such a result, and not that of another command.
+pub fn is_result(text: &str) -> bool {
+    text.contains(&opening_tag(SUITE))
 }

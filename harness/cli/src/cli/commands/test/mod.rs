@@ -5,9 +5,9 @@
 
 pub mod args;
 mod build;
-mod earlier_result;
+pub mod earlier_result;
 mod interruption;
-pub mod junit;
+mod junit;
 mod programs;
 pub mod run;
 pub mod settings;

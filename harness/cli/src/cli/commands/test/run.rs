@@ -106,7 +106,10 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
         None => {
             let abandon = |_: &CliError| {
                 let so_far = std::mem::take(&mut progress.lock().findings);
-                outputs.abandon(&Verdict::new(so_far, &invocation, false, args.verbose));
+                let so_far = Verdict::new(so_far, &invocation, false, args.verbose);
+                if !so_far.findings.is_empty() {
+                    output::print_message(&so_far.text);
+                }
             };
             let (settings, invocation) = (&settings, (!args.accept).then_some(&invocation));
             Search { settings, accepted_file, input, jobs, progress, invocation }
@@ -167,15 +170,6 @@ impl Outputs {
                 output::defer(written.map_err(|error| request::unwritable(option, path, &error)));
             }
         }
-    }
-
-    /// Reports the findings of a search that an error has ended. The JUnit file later gets that error.
-    fn abandon(&self, so_far: &Verdict) {
-        if !so_far.findings.is_empty() {
-            output::print_message(&so_far.text);
-        }
-        let [json, _, html] = &self.paths;
-        json.iter().chain(html).for_each(|path| _ = earlier_result::discard(path));
     }
 }
 

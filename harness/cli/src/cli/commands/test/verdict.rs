@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anatomy::internal::{Confirmation, ConfirmationResult, Kubernetes};
 use anatomy::{Coverage, Failure, Findings, Remedy};
 use harness_scenario::{Format, escape, format_duration};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub const FORMAT: Format = Format::new("result of `test`", 1);
@@ -27,7 +27,7 @@ const FOLDER: &str = "FOLDER";
 /// Those without any value.
 const FLAGS_NOT_REPEATED: [&str; 3] = ["--keep-going", "--accept", "--verbose"];
 
-#[derive(Clone, Copy, PartialEq, Serialize)]
+#[derive(Clone, Copy, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
     /// No schedule has a new finding.
@@ -159,10 +159,7 @@ impl Invocation {
 
     /// Returns the command that replays a finding on the real control plane.
     fn confirm(&self, failure: &Failure) -> Option<String> {
-        let folder = self
-            .folder
-            .as_ref()
-            .filter(|_| !failure.faults().is_empty() && failure.check() != "host")?;
+        let folder = self.folder.as_ref().filter(|_| failure.can_be_accepted())?;
         let own = ["--replay", &failure.schedule(), "--program", &format!("kubernetes={folder}")]
             .map(str::to_owned);
         Some(self.line(self.options.iter().chain(&own).chain(&self.command)))
@@ -244,6 +241,17 @@ impl Finding {
             _ => self.is_mistake && self.faults.is_empty(),
         }
     }
+}
+
+/// Returns whether a marked file is a result of [`Verdict::json`], in a format that this program may replace.
+pub fn is_json(text: &str) -> bool {
+    let has_verdict = |result: Value| Kind::deserialize(&result["verdict"]).is_ok();
+    FORMAT.of_json(text).is_ok() && serde_json::from_str(text).is_ok_and(has_verdict)
+}
+
+/// Returns whether a marked file is a page of [`Verdict::html`].
+pub fn is_html(text: &str) -> bool {
+    text.contains(": anatomy findings</title>")
 }
 
 fn option(remedy: &Remedy) -> String {
