@@ -274,6 +274,12 @@ fn replay_or_shard_that_tests_less_than_asked_does_not_pass() {
     ] {
         test(&format!("--replay '{schedule}'")).assert(1, &["was not injected"]);
     }
+    let skipped = test(&format!("--skip-check effects --replay '{gone}'"));
+    skipped.assert(1, &["nothing was tested", "search again"]);
+    for advice in ["accept this finding", "confirm this"] {
+        assert!(!skipped.output.contains(advice), "{}", skipped.output);
+    }
+    test("--replay ''").assert(0, &["the schedule is empty, so only the baseline ran"]);
     for options in ["--shard 2/3", "--shard 9/10 --through env"] {
         test(&format!("--schedules 2 {options}")).assert(2, &["this shard is empty"]);
     }

@@ -94,7 +94,9 @@ fn replay_fails_unless_each_fault_is_injected_and_one_has_an_effect() {
     }
     three_shards().replay(real);
     let unchecked = three_shards().skip_check("effects").try_replay(absent).expect("a schedule");
-    assert!(unchecked.expect("no violation").ends_with(&format!("`{absent}` {never}\n")));
+    let failure = unchecked.expect_err("no setting lets it pass");
+    assert_eq!(failure.title(), format!("nothing was tested: `{absent}` {never}"));
+    assert!(failure.remedies().is_empty(), "{failure}");
 }
 
 #[test]

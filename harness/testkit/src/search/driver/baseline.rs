@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::cache::{self, Cache};
-use super::plan::{EFFECTS, no_effect};
+use super::plan::no_effect;
 use crate::operator::{Expected, Operator};
 use crate::search::record::injection::{Injection, Schedule};
 use crate::search::record::result::RunResult;
@@ -130,7 +130,7 @@ pub(super) fn replay(
     warnings.extend(flaws.iter().map(|it| it.title().to_owned()));
     let mut run = case.run(settings, schedule, &expected);
     notes.extend(describe_gaps(&run.gaps, true));
-    let untested = find_untested(&run, schedule).filter(|_| case.has(EFFECTS));
+    let untested = find_untested(&run, schedule);
     let mut failure = if run.violation.is_some() {
         if schedule.0.is_empty() {
             blame_files(case, &mut run);
@@ -162,30 +162,24 @@ pub(super) fn replay(
         if let Some(missed) = run.missed.iter().find(|it| it.fault.is_change()) {
             let known = case.changes(&expected).map(|it| it.0).unwrap_or_default();
             violation.details.push(suggest_changes(missed, &known));
-            violation.remedies.clear();
         }
+        // No setting makes this pass, because a regression test would then pass without testing anything.
+        violation.remedies.clear();
         run.violation = Some(violation);
         let mut failure = Failure::new(&run, schedule, 2, None);
         failure.0.is_incomplete_replay = true;
         failure
     } else {
-        let missed = run.missed.iter().map(|it| format!("warning: {}\n", not_injected(it)));
         let tolerated = run.tolerated.iter().map(|it| format!("tolerated: {it}\n"));
-        let replay_warnings: String = missed.collect();
         let timeline = Some(
-            timeline::describe(&run)
-                + &run.changes.describe(true)
-                + &tolerated.collect::<String>()
-                + &replay_warnings,
+            timeline::describe(&run) + &run.changes.describe(true) + &tolerated.collect::<String>(),
         );
-        return Ok(Findings {
-            timeline,
-            state: run.state,
-            warnings,
-            notes,
-            replay_warnings,
-            ..Findings::default()
-        });
+        // An unset variable in a script also gives an empty schedule.
+        if schedule.0.is_empty() {
+            notes
+                .push("the schedule is empty, so only the baseline ran, without faults".to_owned());
+        }
+        return Ok(Findings { timeline, state: run.state, warnings, notes, ..Findings::default() });
     };
     failure.0.doubts = warnings;
     let violation = &mut failure.0.violation;

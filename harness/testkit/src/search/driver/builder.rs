@@ -303,8 +303,6 @@ impl OperatorTest {
         if let Some(failure) = findings.new.first() {
             panic!("{failure}");
         }
-        // A test that passes hides the output of `eprint!`.
-        let _ = write!(std::io::stderr(), "{}", findings.replay_warnings);
     }
 
     /// Like [`OperatorTest::replay`], but returns the passing run's timeline or the failure.

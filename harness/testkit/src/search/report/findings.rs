@@ -34,8 +34,6 @@ pub struct Findings {
     pub state: Option<BTreeMap<String, Value>>,
     /// Whether the test has left out schedules because of a finding.
     pub(crate) has_stopped: bool,
-    /// The lines at the end of `timeline` that warn about a passing replay.
-    pub(crate) replay_warnings: String,
     pub(crate) took: Option<Duration>,
 }
 
