@@ -476,8 +476,10 @@ fn every_command_with_a_result_writes_it_as_json_to_a_file() {
         };
         let error = run("missing/result").expect_err(line);
         assert!(error.code() == 2 && error.text().starts_with("--json"), "{line}: {error:?}");
-        assert_eq!(run("result").expect(line), 0);
-        let text = std::fs::read_to_string(path("result")).expect(line);
+        // A sweep can resume from its result, so the next command may not replace that.
+        let file = if line.starts_with("sweep") { "swept" } else { "result" };
+        assert_eq!(run(file).expect(line), 0);
+        let text = std::fs::read_to_string(path(file)).expect(line);
         let first =
             serde_json::Deserializer::from_str(&text).into_iter::<serde_json::Value>().next();
         let first = first.expect(line).expect("JSON");

@@ -105,6 +105,19 @@ fn earlier_results_are_replaced() {
 }
 
 #[test]
+fn no_other_command_discards_the_rows_of_a_sweep() {
+    let folder = Folder::new("guard-sweep");
+    for _ in 0..2 {
+        folder.output("sweep small.toml --until +5s --seeds 1 -o swept --json=copy", 0);
+        folder.output("merge swept -o merged", 0);
+    }
+    folder.write("rows", "");
+    for option in OPTIONS.iter().filter(|option| !option.starts_with("sweep")) {
+        assert_refused(&folder, &format!("{option}=swept"), "swept");
+    }
+}
+
+#[test]
 fn edited_pair_stays_and_the_result_names_a_new_file() {
     let folder = Folder::new("edited-pair");
     folder.write("small.toml", &SMALL.replace("12:05:00", "12:01:30"));

@@ -1,18 +1,20 @@
 //! Keeps output options from replacing the user's files. It runs before a command does any work.
 //!
 //! An output replaces only an empty file, or one with our [`mark`]. It may not be an input of its
-//! command, under any name, and two outputs may not share a file.
+//! command, under any name, and two outputs may not share a file. Only `sweep` may discard a sweep's rows.
 //!
 //! `commands` lists the inputs and outputs of each command.
 
 mod commands;
 
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use harness_explore::sweep;
+use harness_explore::formats;
+use harness_explore::sweep::{self, SweepLine};
 use harness_report::export::perfetto_mark;
 use harness_scenario::mark;
 
@@ -28,6 +30,10 @@ pub struct Files<'a> {
     inputs: Vec<PathBuf>,
     outputs: Vec<Output<'a>>,
     reserved: Vec<Reserved>,
+    /// Whether the command is `sweep`, whose `--json` result looks like the file that it resumes.
+    is_sweep: bool,
+    /// The files whose rows the accumulating output will have.
+    merged: &'a [PathBuf],
 }
 
 /// A file or directory that the command replaces, although no option has its path.
@@ -53,6 +59,10 @@ impl Files<'_> {
             // The rows of releases before 0.7.0 have no mark, and their sweeps still resume.
             let has_rows = |path: &Path| Ok(output.accumulates && sweep::has_rows(path)?);
             check_owner(output.option, output.path, has_rows)?;
+            let unreadable = |error| request::unwritable(output.option, output.path, &error);
+            if !self.is_sweep && self.discards_sweep(output).map_err(unreadable)? {
+                return Err(refusal(output.option, output.path, "the rows of a sweep"));
+            }
         }
         for (n, Output { option, path, .. }) in self.outputs.iter().enumerate() {
             if let Some(other) = self.find_other_writer(path, &self.outputs[..n]) {
@@ -66,6 +76,19 @@ impl Files<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether an output would lose runs from which a sweep can resume.
+    fn discards_sweep(&self, output: &Output<'_>) -> io::Result<bool> {
+        let mut lost = sweep_runs(output.path)?;
+        if output.accumulates && !lost.is_empty() {
+            // A pipe can be read only once, and the command reports an unreadable file.
+            for file in self.merged.iter().filter(|file| file.is_file()) {
+                let kept = sweep_runs(file).unwrap_or_default();
+                lost.retain(|run| !kept.contains(run));
+            }
+        }
+        Ok(!lost.is_empty())
     }
 
     /// Returns the option that also writes the file at `path`.
@@ -114,6 +137,19 @@ fn is_empty_or_marked(path: &Path) -> io::Result<bool> {
     // An empty JSON list, such as a history without operations, has no place for the mark.
     let is_empty = matches!(&head[..], b"" | b"\n" | b"[]\n" | b"[\n]\n");
     Ok(is_empty || mark::is_in(&head) || head.starts_with(&perfetto_mark()))
+}
+
+/// Returns the key and the seed of each row that `sweep` has written. Those of `cover` do not parse as such.
+fn sweep_runs(path: &Path) -> io::Result<BTreeSet<(String, u64)>> {
+    let mut runs = BTreeSet::new();
+    if sweep::has_rows(path)? {
+        for line in BufReader::new(File::open(path)?).split(b'\n') {
+            if let Ok(row) = serde_json::from_slice::<SweepLine>(formats::without_mark(&line?)) {
+                runs.insert((serde_json::to_string(&row.key)?, row.seed));
+            }
+        }
+    }
+    Ok(runs)
 }
 
 fn refusal(option: &str, path: &Path, what: &str) -> CliError {
