@@ -4,10 +4,10 @@
 //! one, and a full disk must not leave half a file.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use harness_env::real::{Machine, Replacement};
@@ -17,6 +17,7 @@ use super::process::warn;
 
 /// The mode of a file for its user alone.
 pub const PRIVATE: u32 = 0o600;
+const PRIVATE_DIRECTORY: u32 = 0o700;
 /// The rights of the group and of all other users.
 const OTHERS: u32 = 0o077;
 const OTHERS_WRITE: u32 = 0o022;
@@ -73,6 +74,10 @@ fn is_foreign(path: &Path, user: u32) -> bool {
 }
 
 fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
+    // A new account has no `~/.kube`. A directory that exists keeps its mode.
+    if let Some(directory) = path.parent() {
+        DirBuilder::new().recursive(true).mode(PRIVATE_DIRECTORY).create(directory)?;
+    }
     let mut file = Replacement::with_mode(path, PRIVATE)?;
     // Another user can have created the name since the caller has looked.
     if is_foreign(path, user) {

@@ -99,6 +99,18 @@ fn default_kubeconfig_and_certificates_beside_the_data_belong_to_their_user_alon
     assert!(!is_open(&run.kubeconfig));
 }
 
+#[test]
+fn missing_directories_of_the_kubeconfig_are_created_for_their_user_alone() {
+    let dir = tempdir().expect("a directory");
+    let mut run = Run::start(&dir, "mkdir home", "--port 0 --kubeconfig home/.kube/test/config");
+    let messages = run.end();
+    assert!(run.kubeconfig.is_file(), "{messages}");
+    for (path, mode) in [("home", 0o755), ("home/.kube", 0o700), ("home/.kube/test", 0o700)] {
+        let found = dir.path().join(path).metadata().expect("it exists").mode();
+        assert_eq!(found & 0o777, mode, "{path}");
+    }
+}
+
 /// A kubeconfig with another cluster, and with a user that an earlier start has written.
 const KUBECONFIG: &str = "\
 apiVersion: v1
