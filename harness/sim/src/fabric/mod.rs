@@ -12,6 +12,7 @@
 
 mod acknowledgement;
 pub(crate) mod capture;
+mod delays;
 pub(crate) mod ends;
 pub(crate) mod event;
 pub(crate) mod flow;
@@ -232,29 +233,6 @@ impl Fabric {
                 self.queue.push(at, Due::Later, NetworkEvent::Retry(*key, waiting.generation));
             }
         }
-    }
-
-    /// Lets lost packets arrive with their next retransmission where no fault loses packets any more. Their delay
-    /// was drawn as if the fault never ended.
-    pub fn end_losses(&mut self, now: Instant, topology: &impl Topology) {
-        let mut latest = FxHashMap::default();
-        for (key, flow) in self.flows.iter_mut().filter(|(_, flow)| flow.last_arrival > now) {
-            let latency = match topology.path(flow.from, flow.to, *key) {
-                Path::Open(link, faults) if link.loss > 0.0 && !faults.is_empty() => continue,
-                Path::Open(link, _) => link.latency,
-                Path::Blocked(_) | Path::Held(_) | Path::SourceOff => Duration::ZERO,
-            };
-            if let Some(lost) = flow.lost.take() {
-                let at = next_retransmission(lost.sent, now, lost.handshake) + latency;
-                flow.last_arrival = flow.last_arrival.min(at);
-                latest.insert(*key, at);
-            }
-        }
-        self.queue.hasten(|event| {
-            let NetworkEvent::Deliver(packet, _) = event else { return None };
-            let Transport::Tcp(segment) = &packet.payload else { return None };
-            latest.get(&key_of(packet, segment)).copied()
-        });
     }
 
     /// Lets the packets of a hold continue, because the hold has ended.

@@ -16,9 +16,6 @@ use crate::fabric::hairpin;
 use crate::model::ids::ProcessId;
 use crate::thread::handoff::is_serving_job;
 
-/// The number of bytes in [`Message::head`].
-const HEAD_SIZE: usize = 512;
-
 /// The kind of an [`IoEvent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operation {
@@ -59,10 +56,8 @@ pub struct Message {
     pub is_datagram: bool,
     /// The addresses of the sender and the receiver.
     pub flow: [SocketAddr; 2],
-    /// The number of bytes.
-    pub size: usize,
-    /// The first bytes.
-    pub head: Vec<u8>,
+    /// All that the call has transferred.
+    pub bytes: Vec<u8>,
 }
 
 type Listener = Rc<dyn Fn(IoEvent)>;
@@ -104,8 +99,7 @@ pub(crate) fn record(process: ProcessId, operation: Operation, channel: Channel,
             is_client: channel.is_client,
             is_datagram: channel.is_datagram,
             flow,
-            size: bytes.len(),
-            head: bytes[..bytes.len().min(HEAD_SIZE)].to_vec(),
+            bytes: bytes.to_vec(),
         };
         let can_stop = can_stop();
         let message = Some(message);

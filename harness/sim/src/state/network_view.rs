@@ -77,6 +77,10 @@ impl NetworkView<'_> {
         // The probability that no fault loses a packet.
         let (mut kept, mut faults) = (1.0, Vec::new());
         for (id, fault) in self.path_faults {
+            let flow = || [key.src(), key.dst()].map(hairpin::resolve_socket);
+            if self.scopes.flows.get(id).is_some_and(|own| *own != flow()) {
+                continue;
+            }
             let matches_path =
                 |a: &Side, b: &Side| a.has(&from.name, &from.zone) && b.has(&to.name, &to.zone);
             let covers = |ends| {

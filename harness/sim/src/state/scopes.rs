@@ -27,6 +27,8 @@ pub(crate) struct Scopes {
     pub owners: FxHashMap<SocketAddr, ProcessId>,
     /// The active faults that have a filter.
     pub faults: BTreeMap<FaultId, Scope>,
+    /// The active faults that affect one direction of one connection, with its sender and receiver.
+    pub flows: BTreeMap<FaultId, [SocketAddr; 2]>,
     /// See [`Config::separate_pods`](crate::Config::separate_pods).
     pub separates_pods: bool,
 }

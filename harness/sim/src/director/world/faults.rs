@@ -71,6 +71,7 @@ impl State {
         let fault = active.fault.clone();
         self.apply(id, &fault, false);
         self.scopes.faults.remove(&id);
+        self.scopes.flows.remove(&id);
         match fault {
             Fault::Hold { .. } => {
                 self.fabric.release(Instant::now(), id);

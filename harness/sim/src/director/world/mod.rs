@@ -3,6 +3,7 @@
 //! The director is the future that controls a run. Its handle is empty, because the state is in a
 //! thread-local. Every task of the director can have a copy.
 
+mod connections;
 mod faults;
 mod machines;
 mod network;

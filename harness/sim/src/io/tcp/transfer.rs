@@ -82,6 +82,9 @@ impl Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.replacement.is_some() {
+            ready!(self.poll_replace(cx));
+        }
         if !self.unread.is_empty() {
             let n = self.unread.len().min(buf.remaining());
             buf.put_slice(&self.unread[..n]);
@@ -109,6 +112,26 @@ impl Connection {
             Poll::Ready(Ok(()))
         });
         read.map_err(|error| self.report_once(error))
+    }
+
+    /// Discards the replaced bytes, and then makes their replacement readable.
+    #[cold]
+    fn poll_replace(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while let (Some(replacement), Some(stream)) = (&mut self.replacement, &mut self.stream) {
+            let mut discarded = vec![0; replacement.size];
+            let mut discarded = ReadBuf::new(&mut discarded);
+            // The caller's read gets the same error.
+            _ = ready!(Pin::new(stream.get()).poll_read(cx, &mut discarded));
+            replacement.size -= discarded.filled().len();
+            if replacement.size == 0 {
+                self.unread = [&self.unread[..], &replacement.bytes].concat().into();
+            }
+            if replacement.size == 0 || discarded.filled().is_empty() {
+                break;
+            }
+        }
+        self.replacement = None;
+        Poll::Ready(())
     }
 
     pub fn poll_write(&mut self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {

@@ -35,6 +35,14 @@ pub(crate) struct Connection {
     /// The number of [`collections`] at the last write to a peer on the same machine.
     pub written_at: Option<u64>,
     pub timers: Timers,
+    pub replacement: Option<Box<Replacement>>,
+}
+
+/// See [`World::replace_next`](crate::World::replace_next).
+pub(crate) struct Replacement {
+    /// The number of bytes that still have to be discarded.
+    pub size: usize,
+    pub bytes: Vec<u8>,
 }
 
 /// A connection's timer settings.
@@ -71,6 +79,7 @@ impl Connection {
             writer: None,
             written_at: None,
             timers: Timers::default(),
+            replacement: None,
         }
     }
 
@@ -105,6 +114,7 @@ impl Connection {
     /// Ends the connection and keeps the data that has arrived. Returns the socket of the kernel.
     pub fn end(&mut self, ending: Ending) -> Option<OnHost<TcpStream>> {
         self.ending = SCRATCH.with_borrow_mut(|scratch| match self.peek(scratch) {
+            Ok(_) if self.replacement.take().is_some() => ending,
             Ok(bytes) => {
                 self.unread = [&self.unread[..], &scratch[..bytes]].concat().into();
                 ending
