@@ -19,7 +19,7 @@ use crate::faults::real_files::real_files;
 use crate::hosts::clients;
 use crate::hosts::launch::{check_settings, start_test_process};
 use crate::hosts::units::units;
-use crate::hosts::waits::describe_waits;
+use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
 use crate::model::naming::{TEST_HOST, process_label, spare_host};
 use crate::model::outcome::{Failure, Run, Transcript};
@@ -200,6 +200,12 @@ fn transcribe(replay: String) -> Transcript {
     let snapshot = lines.map(|line| line.text + "\n").collect();
 
     let mut details = timeline().render(Length::OneScreen);
+    if report().failure().is_some()
+        && let waits = describe_dead_connections()
+        && !waits.is_empty()
+    {
+        details += &format!("\n{waits}");
+    }
     let mut logs = world().recent_logs();
     // Servers print banners as they start, which would fill the report.
     let first_fault = timeline().first_fault().unwrap_or_default();

@@ -91,7 +91,8 @@ impl Builder {
     /// Makes a [search](Self::search) continue after a failure. It then reports each distinct failure
     /// once, with its own minimal schedule; see [`Failure::others`].
     ///
-    /// Failures are the same if their messages differ only in values, such as numbers, IDs and lists.
+    /// It prints each one as soon as it is shrunk. Failures are the same if they need the same kinds of faults, and
+    /// their messages differ only in values, such as numbers, IDs and lists.
     pub fn keep_going(mut self) -> Self {
         self.config.keeps_going = true;
         self

@@ -21,6 +21,7 @@ use crate::model::naming::TEST_HOST;
 use crate::search::injector::{Injector, injector};
 #[cfg(feature = "programs")]
 use crate::servers::programs::drives::{Programs, programs};
+use crate::state::conversations::{Conversations, conversations};
 use crate::state::directory::Directory;
 use crate::state::report::Report;
 use crate::state::timeline::{Timeline, timeline};
@@ -33,6 +34,7 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     if let Some(schedule) = &config.schedule {
         state::add(Injector::new(schedule, config.detail));
     }
+    state::add(Conversations::default());
     state::add(Units::default());
     state::add(UserCode::default());
     state::add(Report::default());
@@ -48,26 +50,29 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     state::add(directory);
     #[cfg(feature = "programs")]
     state::add(Programs::default());
-    if config.detail.has_report {
+    if config.detail.has_report || config.schedule.is_some() {
         observe_io();
     }
 }
 
-/// Starts to pass reads, writes, file changes and datagrams to the report, the search and chaos.
-pub(super) fn observe_io() {
+/// Passes reads, writes and file changes to the report, the search and chaos. It starts before any connection, because
+/// a later message can refer to a statement that was prepared before `chaos` was called.
+fn observe_io() {
     let has_report = config().detail.has_report;
     world().on_io(move |event| {
         if !state::is_active() {
             return;
         }
+        let transfer = conversations().follow(event);
+        let event = &transfer.event;
         if let Some(message) = event.message.as_ref().filter(|_| has_report)
             && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
         {
-            timeline().record(&event);
+            timeline().record(&transfer);
         }
         match injector() {
-            Some(injector) => injector.on_call(event.process, Some(&event)),
-            None => random_chaos().on_io(&event),
+            Some(injector) => injector.on_call(event.process, Some(&transfer)),
+            None => random_chaos().on_io(&transfer),
         }
     });
     datagrams::observe();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `places`, `active` | the faults that last until they are ended |
 //! | `network`, `datagrams`, `machine`, `process` | one function for each fault that a test can inject |
+//! | `messages` | the faults of chaos that affect one message |
 //! | `victim` | injects one [`Action`](crate::model::kinds::Action) through those functions, and undoes it |
 //! | `random` | chaos without a schedule |
 //! | `real_files` | notices a run that depends on files which no fault can reach |
@@ -11,6 +12,7 @@
 pub(crate) mod active;
 pub(crate) mod datagrams;
 pub(crate) mod machine;
+pub(crate) mod messages;
 pub(crate) mod network;
 mod places;
 pub(crate) mod process;

@@ -123,6 +123,7 @@ pub(crate) fn heal() {
     for unit in Target::all_hosts().units() {
         has_effect |= resume_unit(&unit) || (!unit.has_finished() && units().relaunch(&unit));
     }
+    world().deliver_delayed();
     report().log(Shown::Always, "heal all faults".to_owned(), Effect::Known(has_effect));
 }
 

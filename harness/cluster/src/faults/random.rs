@@ -11,16 +11,17 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::abortable;
 use harness_env::Rng;
-use harness_sim::io_events::IoEvent;
 use send_wrapper::SendWrapper;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::active::Undo;
+use super::messages::Sent;
 use super::victim::{Injection, Request, Victim};
 use crate::hosts::machines::machines;
 use crate::hosts::target::Target;
 use crate::model::kinds::{Action, Chaos};
+use crate::state::conversations::Transfer;
 use crate::state::report::{EntryId, report};
 use crate::state::{self, config, world};
 
@@ -47,10 +48,25 @@ pub(crate) fn random_chaos() -> Rc<RandomChaos> {
 /// Chaos that is waiting for a call.
 struct Waiter {
     programs: Target,
-    needs_request: bool,
+    need: Need,
     /// The number of such calls that it lets pass.
     skipped: u64,
-    sender: oneshot::Sender<Option<Request>>,
+    sender: oneshot::Sender<Trigger>,
+}
+
+#[derive(Clone, Copy)]
+enum Need {
+    AnyCall,
+    Request,
+    /// One that this action fits. The programs can also be its receiver.
+    Message(Action),
+}
+
+/// What a fault can use of the call at which it starts.
+#[derive(Default)]
+struct Trigger {
+    request: Option<Request>,
+    message: Option<Sent>,
 }
 
 impl RandomChaos {
@@ -66,8 +82,8 @@ impl RandomChaos {
                 if trigger.is_none() {
                     sleep(rng.duration(GAP)).await;
                 }
-                let request = trigger.take().flatten();
-                let Some(injected) = inject(&target, &kinds, request, &mut rng).await else {
+                let trigger = trigger.take().unwrap_or_default();
+                let Some(injected) = inject(&target, &kinds, trigger, &mut rng).await else {
                     continue;
                 };
                 undo.set(Some(injected));
@@ -85,18 +101,25 @@ impl RandomChaos {
         })
     }
 
-    pub fn on_io(&self, event: &IoEvent) {
+    pub fn on_io(&self, transfer: &Transfer) {
         let mut waiters = self.waiters.borrow_mut();
         waiters.retain(|waiter| !waiter.sender.is_closed());
+        let (event, message) = (&transfer.event, Sent::of(transfer));
         let is_due = |waiter: &mut Waiter| {
-            let counts = Victim::of_process(&waiter.programs, event.process).is_some()
-                && (!waiter.needs_request || Request::of(event).is_some());
+            let is_victim = |process| Victim::of_process(&waiter.programs, process).is_some();
+            let counts = match waiter.need {
+                Need::AnyCall => is_victim(event.process),
+                Need::Request => is_victim(event.process) && Request::of(event).is_some(),
+                Need::Message(action) => message.is_some_and(|sent| {
+                    sent.allows(action) && sent.processes.into_iter().any(is_victim)
+                }),
+            };
             let is_due = counts && waiter.skipped == 0;
             waiter.skipped = waiter.skipped.saturating_sub(counts.into());
             is_due
         };
         if let Some(index) = waiters.iter_mut().position(is_due) {
-            _ = waiters.remove(index).sender.send(Request::of(event));
+            _ = waiters.remove(index).sender.send(Trigger { request: Request::of(event), message });
         }
     }
 
@@ -107,14 +130,13 @@ impl RandomChaos {
     }
 }
 
-/// Returns the request at which the first fault starts, if that is its moment.
-async fn wait_for_first(target: &Target, rng: &mut Rng) -> Option<Request> {
+async fn wait_for_first(target: &Target, rng: &mut Rng) -> Trigger {
     if rng.chance(IMMEDIATE) {
-        return None;
+        return Trigger::default();
     }
     // A third of the draws skip no call, half at most one, and a tenth more than 17.
     let skipped = 2_000_000 / (1 + rng.below(1_000_000)) - 2;
-    timeout(rng.duration(GAP), next_call(target.clone(), false, skipped)).await.ok()?
+    next_call(target.clone(), Need::AnyCall, skipped, rng.duration(GAP)).await.unwrap_or_default()
 }
 
 fn fault_lengths() -> [Range<Duration>; 2] {
@@ -124,13 +146,7 @@ fn fault_lengths() -> [Range<Duration>; 2] {
     [start..middle, middle..end]
 }
 
-/// `request` is one that has just been sent or received.
-async fn inject(
-    target: &Target,
-    kinds: &[Chaos],
-    request: Option<Request>,
-    rng: &mut Rng,
-) -> Option<Undo> {
+async fn inject(target: &Target, kinds: &[Chaos], trigger: Trigger, rng: &mut Rng) -> Option<Undo> {
     let hosts = target.hosts();
     let (host, &kind) = rng.pick(&hosts).zip(rng.pick(kinds))?;
     let victims = Victim::all_on(target, host);
@@ -141,13 +157,21 @@ async fn inject(
         let programs = Vec::from_iter(victims.iter().map(|victim| &victim.programs)).into();
         Victim { programs, ..victims.first()?.clone() }
     };
-    let request = match kind {
-        Chaos::LostReply | Chaos::ConnectionReset if request.is_none() => {
-            Some(timeout(GAP.end, next_call(victim.programs.clone(), true, 0)).await.ok()??)
+    let mut injection = draw_parameters(kind, &victim.host, rng);
+    let action = injection.action;
+    let wait = |need| next_call(victim.programs.clone(), need, 0, GAP.end);
+    let trigger = match kind {
+        Chaos::LostReply | Chaos::ConnectionReset if trigger.request.is_none() => {
+            wait(Need::Request).await?
         }
-        _ => request,
+        _ if action.traits().needs_message
+            && !trigger.message.is_some_and(|it| it.allows(action)) =>
+        {
+            wait(Need::Message(action)).await?
+        }
+        _ => trigger,
     };
-    let injection = Injection { request, ..draw_parameters(kind, &victim.host, rng) };
+    (injection.request, injection.message) = (trigger.request, trigger.message);
     random_chaos().injected.borrow_mut().push(report().next_entry());
     Some(victim.inject(injection))
 }
@@ -171,13 +195,16 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
             injection.peer = Some(peer.map_or(host, String::as_str).into());
             injection.action = actions[rng.below(actions.len() as u64) as usize];
         }
+        Chaos::DatabaseError | Chaos::HttpError => {
+            injection.action = *rng.pick(actions).expect("a kind has actions");
+        }
         _ => {}
     }
     injection
 }
 
-async fn next_call(programs: Target, needs_request: bool, skipped: u64) -> Option<Request> {
-    let (sender, request) = oneshot::channel();
-    random_chaos().waiters.borrow_mut().push(Waiter { programs, needs_request, skipped, sender });
-    request.await.ok()?
+async fn next_call(programs: Target, need: Need, skipped: u64, limit: Duration) -> Option<Trigger> {
+    let (sender, trigger) = oneshot::channel();
+    random_chaos().waiters.borrow_mut().push(Waiter { programs, need, skipped, sender });
+    timeout(limit, trigger).await.ok()?.ok()
 }

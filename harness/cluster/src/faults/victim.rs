@@ -7,6 +7,7 @@ use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 
 use super::active::{ActiveFault, Undo};
+use super::messages::Sent;
 use super::{datagrams, machine, network, process};
 use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
@@ -43,6 +44,8 @@ pub(crate) struct Injection {
     pub peer: Option<Target>,
     /// The request whose reply gets lost. Without one, the replies of all hosts do.
     pub request: Option<Request>,
+    /// The message of an action that needs one.
+    pub message: Option<Sent>,
     pub delay: Duration,
     pub loss_rate: f64,
     pub skew_seconds: f64,
@@ -55,6 +58,7 @@ impl Injection {
             action,
             peer: None,
             request: None,
+            message: None,
             delay: Duration::from_secs(1),
             loss_rate: 0.5,
             skew_seconds: 30.0,
@@ -105,7 +109,8 @@ impl Victim {
 
     pub fn inject(self, injection: Injection) -> Undo {
         timeline().mark_fault();
-        let Injection { action, peer, request, delay, loss_rate, skew_seconds } = injection;
+        let Injection { action, peer, request, message, delay, loss_rate, skew_seconds } =
+            injection;
         let peer = || peer.expect("a partial partition has a peer");
         let own = self.network();
         let Victim { host, programs, .. } = self;
@@ -136,6 +141,13 @@ impl Victim {
             Action::Reorder => datagrams::reorder(SHOWN, own),
             Action::FillDisk => return break_disk(host.into(), machine::full_disk),
             Action::FailDisk => return break_disk(host.into(), machine::failing_disk),
+            Action::Hold
+            | Action::Cancel
+            | Action::EndSession
+            | Action::RefuseRequest
+            | Action::ReplaceResponse => {
+                return message.expect("it starts at a message").inject(SHOWN, action);
+            }
         };
         Box::new(move || fault.end())
     }

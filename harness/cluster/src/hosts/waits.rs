@@ -1,4 +1,4 @@
-//! Explains what a test that ran out of virtual time may be waiting for.
+//! Explains what the programs of a failed test may be waiting for.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +6,8 @@ use harness_sim::Process;
 
 use super::units::units;
 use super::user_code::user_code;
+use crate::model::naming::TEST_HOST;
+use crate::state::conversations::{Wait, conversations};
 use crate::state::world;
 
 const LISTED_PROCESSES: usize = 12;
@@ -30,6 +32,34 @@ pub(crate) fn describe_waits() -> String {
         }
     }
     text
+}
+
+/// Names the programs that wait on a connection whose other end is gone, one per line.
+pub(crate) fn describe_dead_connections() -> String {
+    let user_code = user_code();
+    let named = units().current().into_iter().map(|unit| (unit.label(), unit.process()));
+    let test = user_code.test_process.get().map(|process| (TEST_HOST.to_owned(), process.clone()));
+    let mut lines = BTreeSet::new();
+    for (name, process) in
+        named.chain(test).filter(|(_, it)| it.is_alive() && user_code.includes(it.id))
+    {
+        let peers = world().peers(&process);
+        for flow @ [_, address] in world().dead_flows(&process) {
+            let peer = peers.iter().find(|(own, _)| *own == address).and_then(|(_, peer)| *peer);
+            let peer = peer.map_or(address.to_string(), |peer| units().label(peer));
+            lines.extend(conversations().wait_of(process.id, flow).map(|wait| match wait {
+                Wait::Reply => format!(
+                    "{name} still waits for a reply on a connection that {peer} has lost. Give it a read \
+                     timeout or TCP keepalive, or leave out `PowerLoss` to find other bugs first\n"
+                ),
+                Wait::EndOfTransaction => format!(
+                    "{name} still has a transaction open on a connection that {peer} has lost. Set \
+                     `idle_in_transaction_session_timeout`\n"
+                ),
+            }));
+        }
+    }
+    lines.into_iter().collect()
 }
 
 fn describe_peers(process: &Process) -> Option<String> {

@@ -12,6 +12,8 @@ pub(crate) struct Traits {
     pub stops_programs: bool,
     /// Whether it has no duration.
     pub is_instant: bool,
+    /// Whether it affects one message that the victim sends or is sent, and therefore starts only at one.
+    pub needs_message: bool,
     /// What the planner adds to its cost at a call. A gradual fault depends little on the exact
     /// call, so it is tried at fewer of them.
     pub call_cost: u32,
@@ -24,12 +26,14 @@ const SUDDEN: Traits = Traits {
     peer_word: None,
     stops_programs: false,
     is_instant: false,
+    needs_message: false,
     call_cost: 0,
     pair_cost: 0,
 };
 const STOP: Traits = Traits { stops_programs: true, ..SUDDEN };
 const GRADUAL: Traits = Traits { call_cost: 3, pair_cost: 1, ..SUDDEN };
 const DISK: Traits = Traits { call_cost: 3, ..SUDDEN };
+const ERROR: Traits = Traits { needs_message: true, is_instant: true, pair_cost: 2, ..SUDDEN };
 
 const fn cut(peer_word: &'static str) -> Traits {
     Traits { peer_word: Some(peer_word), call_cost: 2, pair_cost: 2, ..SUDDEN }
@@ -45,9 +49,12 @@ macro_rules! kinds {
         }
 
         impl Chaos {
-            /// Every kind, including those that later releases add. A [search](crate::Builder::search)
-            /// spends no runs on the kinds that cannot affect their target.
-            pub const ANY: &[Chaos] = &[$(Chaos::$kind),+];
+            /// Every kind except [`HttpError`](Self::HttpError), including those that later releases add. A
+            /// [search](crate::Builder::search) spends no runs on the kinds that cannot affect their target.
+            pub const ANY: &[Chaos] = match &[$(Chaos::$kind),+] {
+                [others @ .., Chaos::HttpError] => others,
+                _ => panic!("`HttpError` has to be the last kind"),
+            };
 
             pub(crate) fn actions(self) -> &'static [Action] {
                 match self {
@@ -130,6 +137,19 @@ kinds! {
     FullDisk { FillDisk "fill the disk of" DISK }
     /// Makes a host's disk fail with I/O errors. A program loses the data of a failed sync.
     FailingDisk { FailDisk "fail the disk of" Traits { pair_cost: 1, ..DISK } }
+    /// Holds one TCP message that a host sends or is sent, so that those on other connections overtake it.
+    HeldMessage { Hold "hold" Traits { needs_message: true, ..SUDDEN } }
+    /// Makes PostgreSQL cancel a statement, or terminate its session. The target can be the client or the server.
+    DatabaseError {
+        Cancel "cancel" ERROR,
+        EndSession "end the session at" ERROR,
+    }
+    /// Answers an HTTP/1 request with a 503, before or after the server has handled it. Only a proxy in between
+    /// could do that, so [`ANY`](Self::ANY) leaves it out.
+    HttpError {
+        RefuseRequest "answer 503 to" ERROR,
+        ReplaceResponse "send 503 in place of" ERROR,
+    }
 }
 
 #[test]

@@ -69,10 +69,29 @@ pub(crate) struct Fault {
     pub moment: Moment,
     /// Only calls whose message has all of these words count for the moment.
     pub words: Vec<String>,
+    pub words_are_in: WordsIn,
     /// Only calls on this file count for the moment. A `*` stands for any text.
     pub file: Option<String>,
     /// Zero for a reset, and for a killed pod, because its kubelet decides.
     pub duration: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum WordsIn {
+    /// The first bytes of the message.
+    #[default]
+    Bytes,
+    /// The SQL that it executes. The bytes of a prepared statement do not have that.
+    Sql,
+}
+
+impl WordsIn {
+    fn keyword(self) -> &'static str {
+        match self {
+            WordsIn::Bytes => "containing",
+            WordsIn::Sql => "executing",
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -88,6 +107,8 @@ pub(crate) enum Moment {
 pub(crate) enum Call {
     WriteTo(String),
     ReadFrom(String),
+    /// A write of this peer to the victim. Only a fault that needs a message starts there.
+    MessageFrom(String),
     Sync,
     /// The same calls as `Sync`, before they have made anything durable.
     DuringSync,
@@ -138,27 +159,47 @@ impl Display for Schedule {
     }
 }
 
+impl Fault {
+    /// Returns one that counts every call.
+    pub fn new(action: Action, victim: String, moment: Moment, duration: Duration) -> Self {
+        let (words, words_are_in) = Default::default();
+        Fault { action, victim, peer: None, moment, words, words_are_in, file: None, duration }
+    }
+
+    /// Returns the text that follows its call.
+    pub fn describe_words(&self) -> String {
+        match self.words.join(" ").as_str() {
+            "" => String::new(),
+            words => format!(" {} {words}", self.words_are_in.keyword()),
+        }
+    }
+
+    fn describe_place(&self) -> String {
+        let Fault { action, victim, peer, moment, file, .. } = self;
+        let moment = match moment {
+            Moment::Call(nth, Call::WriteTo(peer)) if action.traits().needs_message => {
+                return format!("the {} message from {victim} to {peer}", ordinal(*nth));
+            }
+            Moment::Call(nth, Call::MessageFrom(peer)) => {
+                return format!("the {} message to {victim} from {peer}", ordinal(*nth));
+            }
+            Moment::Call(nth, call) => {
+                format!("{} its {} {}", call.timing(), ordinal(*nth), call.of(file.as_deref()))
+            }
+            Moment::Time(Duration::ZERO) => AT_START.to_owned(),
+            Moment::Time(time) => format!("after {} of chaos", duration_text(*time)),
+            Moment::DuringPrevious => DURING_PREVIOUS.to_owned(),
+        };
+        match action.traits().peer_word.zip(peer.as_ref()) {
+            Some((word, peer)) => format!("{victim} {word} {peer} {moment}"),
+            None => format!("{victim} {moment}"),
+        }
+    }
+}
+
 impl Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{} ", self.action.words(), self.victim)?;
-        if let Some((word, peer)) = self.action.traits().peer_word.zip(self.peer.as_ref()) {
-            write!(f, "{word} {peer} ")?;
-        }
-        match &self.moment {
-            Moment::Time(Duration::ZERO) => f.write_str(AT_START)?,
-            Moment::Time(time) => write!(f, "after {} of chaos", duration_text(*time))?,
-            Moment::Call(nth, call) => write!(
-                f,
-                "{} its {} {}",
-                call.timing(),
-                ordinal(*nth),
-                call.of(self.file.as_deref())
-            )?,
-            Moment::DuringPrevious => f.write_str(DURING_PREVIOUS)?,
-        }
-        if !self.words.is_empty() {
-            write!(f, " containing {}", self.words.join(" "))?;
-        }
+        write!(f, "{}{}{}", self.action.words(), self.describe_place(), self.describe_words())?;
         if self.duration.is_zero() {
             Ok(())
         } else {
@@ -192,6 +233,7 @@ impl Display for Call {
         match self {
             Call::WriteTo(peer) => write!(f, "write to {peer}"),
             Call::ReadFrom(peer) => write!(f, "read from {peer}"),
+            Call::MessageFrom(peer) => write!(f, "message from {peer}"),
             Call::Sync | Call::DuringSync => f.write_str("sync"),
             Call::FileChange | Call::AfterFileChange => f.write_str("file change"),
             Call::Lookup => f.write_str("name lookup"),
@@ -257,36 +299,64 @@ impl FromStr for Schedule {
 fn parse_fault(text: &str) -> Option<Fault> {
     let (text, duration) = text.split_once(", for ").unwrap_or((text, "0s"));
     let action = Action::ALL.iter().copied().find(|action| text.starts_with(action.words()))?;
-    let words = Vec::from_iter(text[action.words().len()..].split(' '));
-    let (victim, rest) = words.split_at_checked(if words.get(1) == Some(&"on") { 3 } else { 1 })?;
+    let tokens = Vec::from_iter(text[action.words().len()..].split(' '));
+    let parse = if action.traits().needs_message { parse_message } else { parse_place };
+    let (fault, rest) = parse(action, &tokens)?;
+    let fault = Fault { duration: parse_duration(duration)?, ..fault };
+    let Some((keyword, words)) = rest.split_first() else { return Some(fault) };
+    let words_are_in =
+        [WordsIn::Bytes, WordsIn::Sql].into_iter().find(|it| it.keyword() == *keyword)?;
+    let is_word = |word: &&str| word.chars().all(|letter| letter.is_ascii_alphabetic());
+    (!words.is_empty() && words.iter().all(is_word)).then(|| Fault {
+        words: words.iter().map(|word| (*word).to_owned()).collect(),
+        words_are_in,
+        ..fault
+    })
+}
+
+type Tokens<'a> = &'a [&'a str];
+
+fn parse_victim(tokens: Tokens<'_>) -> Option<(String, Tokens<'_>)> {
+    let (victim, rest) =
+        tokens.split_at_checked(if tokens.get(1) == Some(&"on") { 3 } else { 1 })?;
+    Some((victim.join(" "), rest))
+}
+
+/// Reads `the 3rd message from a to b`, and returns what follows.
+fn parse_message(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
+    let ["the", nth, "message", direction, rest @ ..] = tokens else { return None };
+    let (victim, rest) = parse_victim(rest)?;
+    let (call, rest) = match (*direction, rest) {
+        ("from", ["to", peer, rest @ ..]) => (Call::WriteTo((*peer).to_owned()), rest),
+        ("to", ["from", peer, rest @ ..]) => (Call::MessageFrom((*peer).to_owned()), rest),
+        _ => return None,
+    };
+    let moment = Moment::Call(parse_ordinal(nth)?, call);
+    Some((Fault::new(action, victim, moment, Duration::ZERO), rest))
+}
+
+/// Reads a victim, a peer and a moment, and returns what follows.
+fn parse_place(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
+    let (victim, rest) = parse_victim(tokens)?;
     let (peer, rest) = match (action.traits().peer_word, rest) {
         (None, _) => (None, rest),
         (Some(expected), [word, peer, rest @ ..]) if *word == expected => (Some(*peer), rest),
         (Some(_), _) => return None,
     };
-    let (moment, words, file) = match *rest {
-        ["after", "its", _, _, _, _, "containing", ref words @ ..] if !words.is_empty() => {
-            (rest[..6].to_vec(), words, None)
-        }
+    let (moment, file, rest) = match *rest {
+        ["after", "its", _, "write" | "read", _, _, ..] => (rest[..6].to_vec(), None, &rest[6..]),
         [timing, "its", nth, "change", "of", file] => {
-            (vec![timing, "its", nth, "file", "change"], &[][..], Some(file))
+            (vec![timing, "its", nth, "file", "change"], Some(file), &[][..])
         }
-        [_, "its", _, "sync", "of", file] => (rest[..4].to_vec(), &[][..], Some(file)),
-        _ => (rest.to_vec(), &[][..], None),
+        [_, "its", _, "sync", "of", file] => (rest[..4].to_vec(), Some(file), &[][..]),
+        _ => (rest.to_vec(), None, &[][..]),
     };
-    Some(Fault {
-        action,
-        victim: victim.join(" "),
+    let fault = Fault {
         peer: peer.map(str::to_owned),
-        moment: parse_moment(&moment)?,
-        words: words.iter().map(|word| (*word).to_owned()).collect(),
         file: file.map(str::to_owned),
-        duration: parse_duration(duration)?,
-    })
-    .filter(|fault| {
-        fault.words.iter().all(|word| word.chars().all(|letter| letter.is_ascii_alphabetic()))
-            && fault.file.as_ref().is_none_or(|file| file.chars().all(fits_file_name))
-    })
+        ..Fault::new(action, victim, parse_moment(&moment)?, Duration::ZERO)
+    };
+    file.is_none_or(|file| file.chars().all(fits_file_name)).then_some((fault, rest))
 }
 
 /// Returns whether a schedule can have this character in the name of a file. It also appears in a shell's quotes.
@@ -307,8 +377,12 @@ fn parse_moment(words: &[&str]) -> Option<Moment> {
         _ if words.join(" ") == AT_START => return Some(Moment::Time(Duration::ZERO)),
         _ => return (words.join(" ") == DURING_PREVIOUS).then_some(Moment::DuringPrevious),
     };
-    let digits = ["st", "nd", "rd", "th"].iter().find_map(|suffix| nth.strip_suffix(suffix))?;
-    Some(Moment::Call(digits.parse().ok().filter(|nth| *nth > 0)?, call))
+    Some(Moment::Call(parse_ordinal(nth)?, call))
+}
+
+fn parse_ordinal(text: &str) -> Option<u32> {
+    let digits = ["st", "nd", "rd", "th"].iter().find_map(|suffix| text.strip_suffix(suffix))?;
+    digits.parse().ok().filter(|nth| *nth > 0)
 }
 
 fn parse_duration(text: &str) -> Option<Duration> {
@@ -327,7 +401,7 @@ mod tests {
     use super::*;
 
     fn has_peer(call: &Call) -> bool {
-        matches!(call, Call::WriteTo(_) | Call::ReadFrom(_) | Call::Lookup)
+        matches!(call, Call::WriteTo(_) | Call::ReadFrom(_) | Call::MessageFrom(_))
     }
 
     fn faults() -> impl Strategy<Value = Fault> {
@@ -353,18 +427,28 @@ mod tests {
         let victims = prop_oneof![names(), Just("etcd on etcd-2".to_owned())];
         let words = select(&["", "COMMIT", "POST for containing"][..]);
         let files = prop::option::of(select(&["of", "wal/*.log", "."][..]));
-        (select(Action::ALL), victims, names(), moments, words, files, durations()).prop_map(
-            |(action, victim, peer, moment, words, file, duration)| {
-                let has_file = matches!(&moment, Moment::Call(_, call) if !has_peer(call));
-                let has_message =
-                    matches!(moment, Moment::Call(_, Call::WriteTo(_) | Call::ReadFrom(_)));
-                let words =
-                    words.split_whitespace().filter(|_| has_message).map(str::to_owned).collect();
+        let places = (victims, names(), moments, any::<[bool; 2]>());
+        (select(Action::ALL), places, words, files, durations()).prop_map(
+            |(action, (victim, peer, moment, [is_incoming, is_sql]), words, file, duration)| {
+                let message = if is_incoming { Call::MessageFrom } else { Call::WriteTo };
+                let at_message = Moment::Call(2, message(peer.clone()));
+                let moment = if action.traits().needs_message { at_message } else { moment };
+                let has_message = matches!(&moment, Moment::Call(_, call) if has_peer(call));
+                let has_file = !has_message
+                    && matches!(&moment, Moment::Call(_, call) if *call != Call::Lookup);
+                let words = Vec::from_iter(
+                    words.split_whitespace().filter(|_| has_message).map(str::to_owned),
+                );
                 Fault {
                     action,
                     victim,
                     peer: action.traits().peer_word.map(|_| peer),
                     moment,
+                    words_are_in: if is_sql && !words.is_empty() {
+                        WordsIn::Sql
+                    } else {
+                        WordsIn::Bytes
+                    },
                     words,
                     file: file.filter(|_| has_file).map(str::to_owned),
                     duration,
@@ -406,6 +490,9 @@ mod tests {
             "kill a after its 1st sync containing COMMIT",
             "kill a after its 1st read from b containing",
             "kill a during its 1st change of b",
+            "hold a after its 1st write to b",
+            "hold the 1st message from a from b",
+            "kill the 1st message from a to b",
             "kill a after its 1st sync of it's",
         ] {
             assert_eq!(item.parse::<Schedule>(), Err(InvalidSchedule { item: item.to_owned() }));

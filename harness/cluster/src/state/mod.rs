@@ -6,9 +6,11 @@
 //!
 //! No part is borrowed across an `await` or a call into the user's code.
 
+pub(crate) mod conversations;
 pub(crate) mod directory;
 mod folding;
 pub(crate) mod journal;
+mod messages;
 pub(crate) mod report;
 pub(crate) mod retry;
 pub(crate) mod timeline;

@@ -1,23 +1,21 @@
 //! The timeline of a failure report: the report's entries, and the messages around them.
 
 use std::cell::RefCell;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use harness_sim::ProcessId;
-use harness_sim::io_events::{IoEvent, Operation};
+use harness_sim::io_events::Operation;
 use jiff::Timestamp;
 
+use super::conversations::{Flow, Transfer};
 use super::folding::fold;
-use super::journal::{LAST_MESSAGES, TITLE, journal, line};
-use super::report::{EntryId, report};
-use crate::model::message::readable_text;
+use super::journal::{TITLE, journal, line};
+use super::messages::{Fate, Labels, Message, Messages};
+use super::report::report;
 use crate::state::{self, config, world};
 
-const SHOWN_MESSAGES: usize = 24;
 const KEPT_MESSAGES: usize = 20_000;
 const KEPT_BYTES: usize = 160;
 /// A message that is younger at the end of the run had no chance to be read.
@@ -39,28 +37,6 @@ pub(crate) enum Length {
     Complete,
 }
 
-/// The messages that the user's code has sent or was sent.
-#[derive(Default)]
-struct Messages {
-    recent: VecDeque<Message>,
-    dropped: usize,
-    /// When each direction of a connection was last read.
-    reads: BTreeMap<[SocketAddr; 2], Duration>,
-    /// The number of messages before each fault of chaos.
-    faults: Vec<usize>,
-    first_fault: Option<Duration>,
-}
-
-struct Message {
-    at: Duration,
-    /// The first fault or note after it.
-    next_entry: EntryId,
-    processes: [ProcessId; 2],
-    flow: [SocketAddr; 2],
-    size: usize,
-    head: Vec<u8>,
-}
-
 impl Timeline {
     pub fn new(name_of: fn(ProcessId) -> String) -> Self {
         Timeline { messages: RefCell::default(), name_of }
@@ -77,7 +53,28 @@ impl Timeline {
         self.messages.borrow().first_fault
     }
 
-    pub fn record(&self, event: &IoEvent) {
+    /// Marks the latest message of a flow.
+    pub fn mark_held(&self, flow: Flow) {
+        let messages = &mut *self.messages.borrow_mut();
+        if let Some(message) = messages.recent.iter_mut().rfind(|message| message.flow == flow) {
+            message.fate = Fate::Held;
+            messages.is_race = true;
+        }
+    }
+
+    /// Shows that message again, where it arrives.
+    pub fn mark_released(&self, flow: Flow) {
+        self.mark_fault();
+        let recent = &mut self.messages.borrow_mut().recent;
+        if let Some(held) = recent.iter().rfind(|it| it.flow == flow && it.fate == Fate::Held) {
+            let (at, next_entry) = (world().now(), report().next_entry());
+            let released =
+                Message { at, next_entry, fate: Fate::Released(held.at), ..held.clone() };
+            recent.push_back(released);
+        }
+    }
+
+    pub fn record(&self, Transfer { event, decoded }: &Transfer) {
         let Some(message) = &event.message else { return };
         let messages = &mut *self.messages.borrow_mut();
         let at = world().now();
@@ -85,21 +82,26 @@ impl Timeline {
             messages.reads.insert(message.flow, at);
             return;
         }
-        let head = &message.head[..message.head.len().min(KEPT_BYTES)];
+        let head = &message.bytes[..message.bytes.len().min(KEPT_BYTES)];
         let new = Message {
             at,
             next_entry: report().next_entry(),
             processes: [event.process, message.peer],
             flow: message.flow,
-            size: message.size,
+            is_request: message.is_client,
+            is_datagram: message.is_datagram,
+            size: message.bytes.len(),
             head: head.to_vec(),
+            decoded: decoded.clone(),
+            fate: Fate::Sent,
         };
-        journal(at, || self.describe(&new));
+        journal(at, || self.describe(&new, &Labels::new()));
         match messages.recent.back_mut() {
             // A header and a body often take two writes.
             Some(last)
                 if (last.at, last.next_entry, last.flow) == (at, new.next_entry, new.flow)
-                    && !message.is_datagram =>
+                    && !message.is_datagram
+                    && decoded.is_none() =>
             {
                 last.size += new.size;
                 last.head.extend(head.iter().take(KEPT_BYTES - last.head.len()));
@@ -112,11 +114,46 @@ impl Timeline {
         }
     }
 
-    fn describe(&self, message: &Message) -> String {
-        let [from, to] = message.processes.map(self.name_of);
-        match readable_text(&message.head).as_str() {
+    /// Returns its sender and its receiver. The client has the label of the connection.
+    fn names(&self, message: &Message, labels: &Labels) -> [String; 2] {
+        let mut names = message.processes.map(self.name_of);
+        if let Some(label) = labels.get(&message.connection()) {
+            names[usize::from(!message.is_request)] += &format!(" ({label})");
+        }
+        names
+    }
+
+    fn describe(&self, message: &Message, labels: &Labels) -> String {
+        let [from, to] = self.names(message, labels);
+        match message.text().as_str() {
             "" => format!("  {from} -> {to}: ({} bytes)", message.size),
             text => format!("  {from} -> {to}: {text}"),
+        }
+    }
+
+    fn describe_fate(&self, messages: &Messages, index: usize, labels: &Labels) -> String {
+        let message = &messages.recent[index];
+        let is_read = messages.reads.get(&message.flow).is_some_and(|read| *read >= message.at);
+        match message.fate {
+            Fate::Held => " (held)".to_owned(),
+            _ if !is_read && world().now() >= message.at + FLIGHT_TIME => {
+                " (never read)".to_owned()
+            }
+            Fate::Sent => String::new(),
+            Fate::Released(since) => {
+                let rivals = messages.recent.range(..index).filter(|other| {
+                    other.at >= since
+                        && other.is_request
+                        && other.is_telling()
+                        && other.flow != message.connection()
+                        && other.flow[1] == message.connection()[1]
+                });
+                let names = rivals.map(|other| self.names(other, labels)[0].clone());
+                match Vec::from_iter(BTreeSet::from_iter(names)).join(", ").as_str() {
+                    "" => " (arrives now)".to_owned(),
+                    names => format!(" (arrives now, overtaken by {names})"),
+                }
+            }
         }
     }
 
@@ -130,69 +167,24 @@ impl Timeline {
         let mut text = format!("{TITLE} (the date is {}):\n", start.strftime("%F"));
         let mut entries = entries.iter().peekable();
         let mut unseen = selected.first().copied().unwrap_or_default();
+        let labels = messages.label(&selected);
         for index in selected {
             let message = &messages.recent[index];
             while let Some(entry) = entries.next_if(|entry| entry.id < message.next_entry) {
                 text += &line(entry.at, &entry.text);
             }
             // An acknowledgement without text is not worth a line.
-            let skipped = messages.recent.range(unseen..index);
-            let mut texts = skipped.map(|message| readable_text(&message.head));
-            if let skipped @ 1.. = texts.len()
-                && (skipped > 2 || texts.any(|text| !text.is_empty()))
+            let mut between = messages.recent.range(unseen..index);
+            if let skipped @ 1.. = between.len()
+                && (skipped > 2 || between.any(Message::is_telling))
             {
                 text += &format!("{:12} ({skipped} more)\n", "");
             }
             unseen = index + 1;
-            let is_read = messages.reads.get(&message.flow).is_some_and(|read| *read >= message.at);
-            let is_in_flight = world().now() < message.at + FLIGHT_TIME;
-            let fate = if is_read || is_in_flight { "" } else { " (never read)" };
-            text += &line(message.at, &format!("{}{fate}", self.describe(message)));
+            let fate = self.describe_fate(&messages, index, &labels);
+            text += &line(message.at, &(self.describe(message, &labels) + &fate));
         }
         text.extend(entries.map(|entry| line(entry.at, &entry.text)));
         text + &line(world().now(), "end of the run")
-    }
-}
-
-impl Messages {
-    /// Returns the indices of the messages to show: mostly those after the last faults, then those
-    /// before them, and then the last ones.
-    ///
-    /// Distances count within one pair of hosts, so that many queries do not hide the request that caused them.
-    fn select(&self) -> Vec<usize> {
-        let faults =
-            self.faults.iter().rev().take(3).filter_map(|fault| fault.checked_sub(self.dropped));
-        let mut conversations = BTreeMap::<_, Vec<usize>>::new();
-        for (index, message) in self.recent.iter().enumerate() {
-            let [from, to] = message.flow.map(|address| address.ip());
-            conversations.entry([from.min(to), from.max(to)]).or_default().push(index);
-        }
-        let mut ranked = Vec::new();
-        for indices in conversations.values() {
-            let faults =
-                faults.clone().map(|fault| indices.partition_point(|index| *index < fault));
-            for (position, &index) in indices.iter().enumerate() {
-                let from_fault = |fault: usize| {
-                    position.checked_sub(fault).unwrap_or_else(|| 3 * (fault - position))
-                };
-                let distance =
-                    faults.clone().map(from_fault).fold(8 * (indices.len() - position), usize::min);
-                ranked.push((distance, Reverse(index)));
-            }
-        }
-        ranked.sort_unstable();
-        let count = if self.faults.is_empty() { LAST_MESSAGES } else { SHOWN_MESSAGES };
-        let indices = ranked.into_iter().map(|(_, Reverse(index))| index);
-        // Most of the room goes to messages with text.
-        let is_telling = |(rank, index): &(usize, usize)| {
-            *rank < count / 4 || !readable_text(&self.recent[*index].head).is_empty()
-        };
-        let (telling, others) =
-            indices.take(4 * count).enumerate().partition::<Vec<_>, _>(is_telling);
-        let room = if telling.len() < count / 2 { count / 2 } else { telling.len().min(count) };
-        let mut indices =
-            Vec::from_iter(telling.into_iter().chain(others).take(room).map(|(_, index)| index));
-        indices.sort_unstable();
-        indices
     }
 }

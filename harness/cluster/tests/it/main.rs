@@ -13,6 +13,7 @@ mod inconclusive;
 mod kubernetes;
 mod lines;
 mod linux;
+mod message_faults;
 mod pins;
 mod pods;
 mod processes;

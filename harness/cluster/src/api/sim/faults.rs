@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::Sim;
-use crate::api::wiring::observe_io;
 use crate::faults::active::{ActiveFault, faults};
 use crate::faults::random::random_chaos;
 use crate::faults::real_files::real_files;
@@ -35,7 +34,6 @@ impl Sim {
         let injector = injector();
         let entry =
             report().log(Always, format!("chaos on {target}"), Effect::Known(injector.is_some()));
-        observe_io();
         let stop = match injector {
             Some(injector) => injector.open_window(entry, target.clone(), kinds),
             None => random_chaos().start(entry, target.clone(), kinds.to_vec()),
@@ -51,6 +49,9 @@ impl Sim {
 
     /// Ends all faults: stops chaos, repairs the network, disks and clocks, restores power, resumes
     /// paused programs and restarts killed ones.
+    ///
+    /// Held and delayed messages continue, and TCP retransmits at once. A stale request therefore arrives before
+    /// anything that the test sends next.
     pub fn heal(self) {
         process::heal();
     }

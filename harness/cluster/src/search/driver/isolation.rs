@@ -22,7 +22,7 @@ use super::stages::{self, Outcome, Task};
 use super::trial::{Executor, Run, tail};
 use crate::model::config::Detail;
 use crate::runner::settings::test_name;
-use crate::runner::terminal::print_warnings;
+use crate::runner::terminal::{print_uncaptured, print_warnings};
 use crate::state::directory::{Directory, PARENT};
 
 /// Has the test process's ID and the directory with the files below, as `ID:PATH`.
@@ -32,6 +32,8 @@ const REQUEST: &str = "request.json";
 const STARTED: &str = "started";
 const RESPONSE: &str = "response.json";
 const STATUS: &str = "status";
+/// The worker appends to it, and the test process prints what is new.
+const FINDINGS: &str = "findings";
 const OUTPUT: &str = "worker.log";
 
 /// The test's setup can block in the worker, for example on a file lock that the test process holds.
@@ -127,13 +129,28 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
         let draft = draft.lock();
         _ = fs::write(&*draft, text).and_then(|()| fs::rename(&*draft, directory.join(STATUS)));
     };
-    stages::search(task, &Executor { run: subject.run, directory: Some(directory), show_status })
+    let show_finding = &|text| {
+        let file = File::options().append(true).open(directory.join(FINDINGS));
+        _ = file.and_then(|mut file| file.write_all(with_test_name(text).as_bytes()));
+    };
+    let executor =
+        Executor { run: subject.run, directory: Some(directory), show_status, show_finding };
+    stages::search(task, &executor)
 }
 
 fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
     let status = Lock::new(String::new());
-    let executor = Executor { run, directory: None, show_status: &|text| *status.lock() = text };
+    let executor = Executor {
+        run,
+        directory: None,
+        show_status: &|text| *status.lock() = text,
+        show_finding: &|text| print_uncaptured(with_test_name(text).trim_end()),
+    };
     with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
+}
+
+fn with_test_name(text: String) -> String {
+    format!("{}: {text}\n", test_name().unwrap_or("search".to_owned()))
 }
 
 /// Checks that the worker has searched the case of this process, by repeating its first run here.
@@ -180,6 +197,7 @@ fn ask_worker(test: &str, identity: String) -> io::Result<Response> {
         &Request { earlier: FINISHED.with_borrow(Vec::clone), identity },
     )?;
     let output = File::create(directory.join(OUTPUT))?;
+    let findings = File::create_new(directory.join(FINDINGS))?;
     let mut worker = fork::kill_with_parent(&mut Command::new(std::env::current_exe()?))
         .args(["--exact", test, "--include-ignored", "--nocapture", "--test-threads=1"])
         .env(WORKER_VARIABLE, format!("{}:{}", std::process::id(), directory.display()))
@@ -196,7 +214,16 @@ fn ask_worker(test: &str, identity: String) -> io::Result<Response> {
         }
     }
     let read_status = || fs::read_to_string(directory.join(STATUS)).unwrap_or_default();
-    let status = with_progress(&read_status, || worker.wait())?;
+    let status = with_progress(&read_status, || {
+        loop {
+            let status = worker.try_wait()?;
+            io::read_to_string(&findings)?.lines().for_each(print_uncaptured);
+            match status {
+                Some(status) => return io::Result::Ok(status),
+                None => std::thread::sleep(POLL_INTERVAL),
+            }
+        }
+    })?;
     if !directory.join(STARTED).exists() {
         return Ok(Err("the test did not reach the search when it was started again".to_owned()));
     }

@@ -61,9 +61,13 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     }
     all.push(Schedule { seed: task.baseline.seed, ..schedule.clone() });
     for index in 0..count {
-        let mut shorter = schedule.clone();
-        shorter.faults[index].duration = task.durations.short.min(schedule.faults[index].duration);
-        all.push(shorter);
+        for duration in
+            task.durations.rounds().take_while(|it| *it < schedule.faults[index].duration)
+        {
+            let mut shorter = schedule.clone();
+            shorter.faults[index].duration = duration;
+            all.push(shorter);
+        }
     }
     all
 }
@@ -88,6 +92,7 @@ impl Failing {
 }
 
 fn timed(fault: &Fault, start: Option<Duration>) -> Fault {
+    let start = start.filter(|_| !fault.action.traits().needs_message);
     let moment = start.map_or(fault.moment.clone(), |start| Moment::Time(whole_millis(start)));
     Fault { moment, ..fault.clone() }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::plan::singles::Singles;
-use super::plan::{Passed, Plan, combinations, random};
+use super::plan::{Passed, Plan, combinations, random, timeouts};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
 use super::trial::{Deadline, Executor, Trial};
@@ -21,7 +21,12 @@ use crate::search::shared::trace::Trace;
 
 /// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.
 const VARIATIONS_SHARE: usize = 2;
+const FIRST_MESSAGES_SHARE: usize = 25;
 const SINGLES_SHARE: usize = 50;
+/// The part of those singles that runs before the faults of messages, because many bugs need only one of the first.
+const LEADING_SINGLES_SHARE: usize = 10;
+const LATER_MESSAGES_SHARE: usize = 8;
+const TIMEOUTS_SHARE: usize = 7;
 const PAIRS_SHARE: usize = 55;
 const TRIPLES_SHARE: usize = 20;
 const FURTHER_SINGLES_SHARE: usize = 70;
@@ -70,8 +75,8 @@ struct Searcher<'a> {
     task: &'a Task,
     outcome: Outcome,
     deadline: Deadline,
-    /// Those of the failures so far.
-    symptoms: BTreeSet<String>,
+    /// The symptom of each failure so far, and the kinds of its minimal schedule.
+    known: Vec<(String, BTreeSet<String>)>,
     has_injected: bool,
     /// The first inconclusive run. It is reported only if no run fails.
     inconclusive: Option<Failing>,
@@ -83,7 +88,7 @@ pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
         task,
         outcome: Outcome::default(),
         deadline: Deadline::after(task.real_time_limit),
-        symptoms: BTreeSet::new(),
+        known: Vec::new(),
         has_injected: false,
         inconclusive: None,
     };
@@ -150,8 +155,17 @@ impl Searcher<'_> {
     fn inject(&mut self, baseline: &Trace) -> ControlFlow<()> {
         let Task { baseline: ref base, durations, .. } = *self.task;
         let mut unplanned = Singles::new(base, baseline, durations);
-        let plan = unplanned.first(self.share(SINGLES_SHARE));
-        let (singles, first) = self.run_plan(plan, Detail::POINTS)?;
+        self.outcome.summary.singles.candidates = baseline.counts.faults;
+        let messages = unplanned.first_messages(self.remaining() * FIRST_MESSAGES_SHARE / 100);
+        let mut first =
+            unplanned.first(share(self.remaining() - messages.schedules.len(), SINGLES_SHARE));
+        let mut singles =
+            self.run_singles(first.take(share(first.schedules.len(), LEADING_SINGLES_SHARE)))?;
+        let passed = self.run_singles(messages)?;
+        self.vary_durations(&passed, self.remaining() - first.schedules.len())?;
+        singles.extend(self.run_singles(first)?);
+        self.run_singles(unplanned.later_messages(self.share(LATER_MESSAGES_SHARE)))?;
+        self.vary_durations(&singles, self.remaining())?;
         let plan = combinations::pairs(baseline, &singles, durations, self.share(PAIRS_SHARE));
         let (pairs, coverage) = self.run_plan(plan, Detail::POINTS)?;
         self.outcome.summary.pairs = coverage;
@@ -159,15 +173,27 @@ impl Searcher<'_> {
             combinations::triples(baseline, &singles, &pairs, durations, self.share(TRIPLES_SHARE));
         self.outcome.summary.triples = self.run_plan(plan, Detail::RESULT)?.1;
         let plan = unplanned.further(self.share(FURTHER_SINGLES_SHARE));
-        let (_, further) = self.run_plan(plan, Detail::RESULT)?;
-        self.outcome.summary.singles =
-            Coverage { tried: first.tried + further.tried, candidates: baseline.counts.faults };
+        self.outcome.summary.singles.tried += self.run_plan(plan, Detail::RESULT)?.1.tried;
 
         let seeds = (1..=self.remaining() as u64).map(|offset| self.task.seed.wrapping_add(offset));
         let schedules =
             Vec::from_iter(seeds.map(|seed| random::schedule(baseline, durations, seed)));
         self.outcome.summary.random = self.run(&schedules, Detail::RESULT)?.len();
         Continue(())
+    }
+
+    fn run_singles(&mut self, plan: Plan) -> ControlFlow<(), Vec<Passed>> {
+        let (passed, coverage) = self.run_plan(plan, Detail::POINTS)?;
+        self.outcome.summary.singles.tried += coverage.tried;
+        Continue(passed)
+    }
+
+    /// `available` is the number of runs that no stage has planned.
+    fn vary_durations(&mut self, singles: &[Passed], available: usize) -> ControlFlow<()> {
+        let plan =
+            timeouts::between(singles, self.task.durations, share(available, TIMEOUTS_SHARE));
+        self.outcome.summary.singles.candidates += plan.candidates;
+        self.run_singles(plan).map_continue(drop)
     }
 
     fn run_plan(&mut self, plan: Plan, detail: Detail) -> ControlFlow<(), (Vec<Passed>, Coverage)> {
@@ -206,18 +232,16 @@ impl Searcher<'_> {
         Continue(traces)
     }
 
-    /// It names the findings so far, because a CI job can be stopped before the search ends.
     fn show_progress(&self, index: usize, schedule: &Schedule) {
         let (run, budget) = (self.outcome.summary.runs + index + 1, self.task.budget);
-        let mut status = format!("run {run} of {budget} ({})", schedule.one_line());
-        for Finding { schedule, .. } in &self.outcome.findings {
-            status += &format!(", with a failure of {:?}", schedule.one_line());
-        }
-        (self.executor.show_status)(status);
+        (self.executor.show_status)(format!("run {run} of {budget} ({})", schedule.one_line()));
     }
 
     fn is_new_failure(&self, trial: &Trial) -> bool {
-        trial.symptom().is_some_and(|symptom| !self.symptoms.contains(&symptom))
+        let Some(symptom) = trial.symptom() else { return false };
+        // Further faults in the same run do not make it another failure.
+        let kinds = trial.trace.kinds();
+        !self.known.iter().any(|known| known.0 == symptom && known.1.is_subset(&kinds))
     }
 
     /// Shrinks a failure, and reports it from one more run.
@@ -244,7 +268,13 @@ impl Searcher<'_> {
             again = executor.run_one(&schedule, Detail::REPORT);
         }
         self.check_repeats(&schedule, &minimal.trial, &again)?;
-        self.symptoms.extend(symptom);
+        self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
+        if let Some(failure) = again.failure.as_ref().filter(|_| task.keeps_going) {
+            let (message, pin) = (failure.lines().next().unwrap_or_default(), schedule.one_line());
+            (executor.show_finding)(format!(
+                "found in run {run}: {message}\n  pin with: .schedule({pin:?})"
+            ));
+        }
         let end = self.report(kind, &schedule, again);
         if task.keeps_going { Continue(()) } else { end }
     }
@@ -301,6 +331,10 @@ impl Searcher<'_> {
     }
 
     fn share(&self, percent: usize) -> usize {
-        (self.remaining() * percent).div_ceil(100)
+        share(self.remaining(), percent)
     }
+}
+
+fn share(runs: usize, percent: usize) -> usize {
+    (runs * percent).div_ceil(100)
 }

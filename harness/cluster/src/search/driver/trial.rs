@@ -123,6 +123,8 @@ pub(super) struct Executor<'a> {
     pub directory: Option<&'a Path>,
     /// Takes a line about the progress of the search.
     pub show_status: &'a (dyn Fn(String) + Sync),
+    /// Prints a finding at once, because a CI job can be stopped before the search ends.
+    pub show_finding: &'a (dyn Fn(String) + Sync),
 }
 
 struct Fork {

@@ -1,13 +1,15 @@
 //! Names and counts the calls of victims, as a schedule refers to them.
 
+use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Message, Operation};
 
 use crate::hosts::units::units;
-use crate::model::message::words;
+use crate::model::message::{Decoded, head, words};
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::Call;
 use crate::search::shared::counter::Counter;
 use crate::search::shared::points::Content;
+use crate::state::conversations::Transfer;
 use crate::state::directory::directory;
 
 /// One call of a victim.
@@ -18,7 +20,7 @@ pub(super) struct Observed<'a> {
     /// The file of a change or a sync, as a pin names it.
     pub file: Option<String>,
     /// `None` for a name lookup.
-    pub event: Option<&'a IoEvent>,
+    pub transfer: Option<&'a Transfer>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -31,24 +33,43 @@ struct Series {
 pub(super) struct Calls(Counter<Series>);
 
 impl Calls {
-    pub fn count<'a>(&mut self, victim: &str, event: Option<&'a IoEvent>) -> Observed<'a> {
-        let call = event.map_or(Call::Lookup, call_of);
+    pub fn count<'a>(&mut self, victim: &str, transfer: Option<&'a Transfer>) -> Observed<'a> {
+        self.count_as(victim, transfer.map_or(Call::Lookup, |it| call_of(&it.event)), transfer)
+    }
+
+    /// Counts another process's write to the victim.
+    pub fn count_incoming<'a>(&mut self, victim: &str, write: &'a Transfer) -> Observed<'a> {
+        self.count_as(victim, Call::MessageFrom(peer_name(write.event.process)), Some(write))
+    }
+
+    fn count_as<'a>(
+        &mut self,
+        victim: &str,
+        call: Call,
+        transfer: Option<&'a Transfer>,
+    ) -> Observed<'a> {
         let series = Series { victim: victim.to_owned(), call: counted_as(&call).clone() };
-        let file = event.and_then(|event| Some(directory().shorten(event.file.as_ref()?)));
-        Observed { nth: self.0.next(series) + 1, call, file, event }
+        let file = transfer.and_then(|it| Some(directory().shorten(it.event.file.as_ref()?)));
+        Observed { nth: self.0.next(series) + 1, call, file, transfer }
     }
 }
 
 impl Observed<'_> {
+    pub fn event(&self) -> Option<&IoEvent> {
+        self.transfer.map(|transfer| &transfer.event)
+    }
+
     pub fn message(&self) -> Option<&Message> {
-        self.event?.message.as_ref()
+        self.event()?.message.as_ref()
+    }
+
+    pub fn decoded(&self) -> Option<&Decoded> {
+        self.transfer?.decoded.as_deref()
     }
 
     pub fn content(&self) -> Option<Content<'_>> {
         let of_file = self.file.as_ref().map(|file| Content { size: 0, head: file.as_bytes() });
-        self.message()
-            .map(|message| Content { size: message.size, head: &message.head })
-            .or(of_file)
+        self.transfer.and_then(content).or(of_file)
     }
 
     pub fn counts_as(&self, wanted: &Call) -> bool {
@@ -66,11 +87,23 @@ impl Observed<'_> {
         let Some(message) = self.message() else {
             return self.file.as_ref().map(|file| format!(" ({file})")).unwrap_or_default();
         };
-        match words(&message.head).join(" ").as_str() {
-            "" => format!(" (size {})", message.size),
-            words => format!(" (size {}, words \"{words}\")", message.size),
+        let size = message.bytes.len();
+        match words(self.content().map_or(&[], |it| it.head)).join(" ").as_str() {
+            "" => format!(" (size {size})"),
+            words => format!(" (size {size}, words \"{words}\")"),
         }
     }
+}
+
+/// Returns the topic of a message, or else its first bytes.
+pub(super) fn content(Transfer { event, decoded }: &Transfer) -> Option<Content<'_>> {
+    let bytes = &event.message.as_ref()?.bytes;
+    let head = decoded.as_ref().map_or(head(bytes), |decoded| decoded.topic.as_bytes());
+    Some(Content { size: bytes.len(), head })
+}
+
+fn peer_name(process: ProcessId) -> String {
+    units().of(process).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone())
 }
 
 fn call_of(event: &IoEvent) -> Call {
@@ -82,7 +115,7 @@ fn call_of(event: &IoEvent) -> Call {
             _ => Call::AfterFileChange,
         };
     };
-    let peer = units().of(message.peer).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
+    let peer = peer_name(message.peer);
     if event.operation == Operation::Write { Call::WriteTo(peer) } else { Call::ReadFrom(peer) }
 }
 

@@ -9,6 +9,7 @@
 //! the `scheduled` faults is due, it starts that with [`Victim::inject`].
 
 mod calls;
+mod reactions;
 mod recorder;
 mod scheduled;
 mod windows;
@@ -22,10 +23,12 @@ use harness_sim::io_events::{IoEvent, Operation};
 use tokio::time::sleep;
 
 use self::calls::{Calls, Observed};
+use self::reactions::Reactions;
 use self::recorder::Recorder;
 use self::scheduled::Scheduled;
-use self::windows::{Exposure, WindowId, Windows};
+use self::windows::{Exposure, Exposures, WindowId, Windows};
 use crate::faults::active::Undo;
+use crate::faults::messages::Sent;
 use crate::faults::victim::{Injection, Request, Victim};
 use crate::hosts::target::{Target, target_names};
 use crate::hosts::units::units;
@@ -34,6 +37,7 @@ use crate::model::config::Detail;
 use crate::model::kinds::{Action, Chaos};
 use crate::model::schedule::{Moment, Schedule, ordinal};
 use crate::search::shared::trace::{Start, Trace};
+use crate::state::conversations::Transfer;
 use crate::state::report::{EntryId, report};
 use crate::state::{self, world};
 
@@ -58,6 +62,8 @@ pub(crate) struct Injector {
     windows: RefCell<Windows>,
     calls: RefCell<Calls>,
     recorder: RefCell<Recorder>,
+    /// `Some` while the only fault of a run with points lasts.
+    reactions: RefCell<Option<Reactions>>,
     trace: RefCell<Trace>,
 }
 
@@ -80,6 +86,7 @@ impl Injector {
             windows: RefCell::default(),
             calls: RefCell::default(),
             recorder: recorder.into(),
+            reactions: RefCell::default(),
             trace: RefCell::default(),
         }
     }
@@ -117,7 +124,8 @@ impl Injector {
 
     /// Must be called once, at the end of the run.
     pub fn take_trace(&self) -> Trace {
-        let mut trace = self.trace.take();
+        self.finish_reactions();
+        let mut trace = Trace { end: self.now(), ..self.trace.take() };
         if self.windows.borrow().any_is_open() {
             trace.length = self.now();
         }
@@ -126,29 +134,48 @@ impl Injector {
         trace
     }
 
-    /// Handles a call of a process. `event` is `None` for a name lookup.
-    pub fn on_call(&self, process: ProcessId, event: Option<&IoEvent>) {
+    /// Handles a call of a process. `transfer` is `None` for a name lookup.
+    pub fn on_call(&self, process: ProcessId, transfer: Option<&Transfer>) {
         if self.faults.iter().all(Scheduled::has_started) && !self.recorder.borrow().is_recording()
         {
             return;
+        }
+        if let Some((reactions, transfer)) = self.reactions.borrow_mut().as_mut().zip(transfer) {
+            reactions.observe(transfer);
         }
         // A kubelet also writes real files, but only to provide volumes. Our etcd has its own tests of torn writes.
         let is_for_users = |event: &IoEvent| {
             matches!(event.operation, Operation::FileChange | Operation::SyncStart)
         };
-        if event.is_some_and(is_for_users) && !user_code().runs_in(process) {
+        if transfer.is_some_and(|it| is_for_users(&it.event)) && !user_code().runs_in(process) {
             return;
         }
-        let victim_of = |target: &Target| Vec::from_iter(Victim::of_process(target, process));
-        let exposures = self.windows.borrow().exposures(victim_of);
-        for (name, exposures) in exposures {
-            let observed = self.calls.borrow_mut().count(&name, event);
-            self.recorder.borrow_mut().record_call(&exposures, &observed, self.now());
-            for (index, scheduled) in self.indexed() {
-                if scheduled.fault.victim == name && scheduled.is_due(&observed) {
-                    self.log_call(index, &observed);
-                    self.begin_at_call(index, &exposures, event);
-                }
+        let senders = self.exposures_of(process);
+        for (name, exposures) in &senders {
+            let observed = self.calls.borrow_mut().count(name, transfer);
+            self.recorder.borrow_mut().record_call(exposures, &observed, self.now());
+            self.recorder.borrow_mut().record_message(exposures, &[], &observed, self.now());
+            self.begin_due(name, exposures, &observed);
+        }
+        let Some((write, sent)) = transfer.zip(transfer.and_then(Sent::of)) else { return };
+        let senders = Vec::from_iter(senders.into_values().flatten());
+        for (name, exposures) in &self.exposures_of(sent.processes[1]) {
+            let observed = self.calls.borrow_mut().count_incoming(name, write);
+            self.recorder.borrow_mut().record_message(exposures, &senders, &observed, self.now());
+            self.begin_due(name, exposures, &observed);
+        }
+    }
+
+    fn exposures_of(&self, process: ProcessId) -> Exposures {
+        self.windows
+            .borrow()
+            .exposures(|target| Vec::from_iter(Victim::of_process(target, process)))
+    }
+
+    fn begin_due(&self, victim: &str, exposures: &[Exposure], observed: &Observed<'_>) {
+        for (index, scheduled) in self.indexed() {
+            if scheduled.fault.victim == victim && scheduled.is_due(observed) {
+                self.begin_at_call(index, exposures, observed);
             }
         }
     }
@@ -157,18 +184,26 @@ impl Injector {
         let fault = &self.get(index).fault;
         let call = observed.call.of(fault.file.as_ref().and(observed.file.as_deref()));
         let (nth, description) = match fault.moment {
-            Moment::Call(nth, _) if fault.file.is_some() => (nth, String::new()),
-            Moment::Call(nth, _) if !fault.words.is_empty() => {
-                (nth, format!(" containing {}", fault.words.join(" ")))
+            Moment::Call(nth, _) if fault.file.is_some() || !fault.words.is_empty() => {
+                (nth, fault.describe_words())
             }
             _ => (observed.nth, observed.describe()),
         };
         report().detail(format!("{}: {} {call}{description}", fault.victim, ordinal(nth)));
     }
 
-    fn begin_at_call(&self, index: FaultIndex, exposures: &[Exposure], event: Option<&IoEvent>) {
+    fn begin_at_call(&self, index: FaultIndex, exposures: &[Exposure], observed: &Observed<'_>) {
         let action = self.get(index).fault.action;
-        let Some(event) = event else { return self.begin(index, exposures, None) };
+        let injection = Injection::at_full_strength(action);
+        if action.traits().needs_message {
+            let message = observed.transfer.and_then(Sent::of).filter(|sent| sent.allows(action));
+            if message.is_some() {
+                self.begin(index, exposures, Injection { message, ..injection });
+            }
+            return;
+        }
+        self.log_call(index, observed);
+        let Some(event) = observed.event() else { return self.begin(index, exposures, injection) };
         let is_async = !event.can_stop && user_code().runs_in(event.process);
         if action == Action::PowerOff && event.operation == Operation::Write {
             // An immediate power loss would discard the packet.
@@ -176,19 +211,20 @@ impl Injector {
         } else if is_async && action.traits().stops_programs && action != Action::Pause {
             defer(index, event.process, Duration::ZERO);
         } else {
-            self.begin(index, exposures, Request::of(event));
+            self.begin(index, exposures, Injection { request: Request::of(event), ..injection });
         }
     }
 
     fn begin_without_call(&self, index: FaultIndex) {
         let exposures = self.windows.borrow().all_exposures();
-        if let Some(exposures) = exposures.get(&self.get(index).fault.victim) {
-            self.begin(index, exposures, None);
+        let fault = &self.get(index).fault;
+        if let Some(exposures) = exposures.get(&fault.victim) {
+            self.begin(index, exposures, Injection::at_full_strength(fault.action));
         }
     }
 
     /// Starts a fault, unless it has started, no window allows it, or its peer does not exist.
-    fn begin(&self, index: FaultIndex, exposures: &[Exposure], request: Option<Request>) {
+    fn begin(&self, index: FaultIndex, exposures: &[Exposure], injection: Injection) {
         let scheduled = self.get(index);
         let fault = &scheduled.fault;
         let allowing =
@@ -202,8 +238,10 @@ impl Injector {
         let start =
             Start { at: self.now(), allowances, has_effect: false, anchor: scheduled.anchor() };
         let peer = fault.peer.as_ref().map(Target::from);
-        let injection = Injection { peer, request, ..Injection::at_full_strength(fault.action) };
-        scheduled.start(*window, start, || victim.clone().inject(injection));
+        scheduled.start(*window, start, || victim.clone().inject(Injection { peer, ..injection }));
+        if self.records_points && self.faults.len() == 1 {
+            self.reactions.replace(Some(Reactions::from_now()));
+        }
         self.restart_recording(index);
         after(OVERLAP_DELAY, move |injector| injector.overlap(index));
         after(fault.duration, move |injector| injector.end_if(index, |_| true));
@@ -227,7 +265,14 @@ impl Injector {
 
     fn end_if(&self, index: FaultIndex, selects: impl FnOnce(WindowId) -> bool) {
         if self.get(index).end_if(selects) {
+            self.finish_reactions();
             self.restart_recording(index);
+        }
+    }
+
+    fn finish_reactions(&self) {
+        if let Some(reactions) = self.reactions.take() {
+            self.trace.borrow_mut().reactions = reactions.times;
         }
     }
 

@@ -8,13 +8,14 @@ use harness_sim::ProcessId;
 use super::calls::Observed;
 use super::windows::{Exposure, WindowId};
 use crate::faults::datagrams;
+use crate::faults::messages::Sent;
 use crate::faults::victim::{Request, Victim};
 use crate::hosts::units::units;
 use crate::model::kinds::Action;
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::search::shared::durations::Durations;
-use crate::search::shared::points::{Point, Rank, Ranker};
+use crate::search::shared::points::{MessageRanker, Point, Rank, Ranker};
 use crate::search::shared::trace::{Counts, Trace};
 use crate::state::{config, world};
 
@@ -32,6 +33,9 @@ pub(super) struct Recorder {
     ranker: Option<Ranker>,
     is_baseline: bool,
     points: Vec<Point>,
+    message_ranker: MessageRanker,
+    /// Those of the actions that need a message.
+    message_points: Vec<Point>,
     victims: BTreeMap<String, Usage>,
     counts: Counts,
 }
@@ -64,10 +68,11 @@ impl Recorder {
 
     pub fn record_call(&mut self, exposures: &[Exposure], observed: &Observed<'_>, at: Duration) {
         let Some(ranker) = &mut self.ranker else { return };
-        let Observed { ref call, nth, event, .. } = *observed;
-        let message = observed.message();
+        let Observed { ref call, nth, .. } = *observed;
+        let (event, message) = (observed.event(), observed.message());
         let mut actions = allowed_actions(exposures);
         actions.retain(|action| match action {
+            _ if action.traits().needs_message => false,
             Action::FailLookups => event.is_none(),
             _ if event.is_none() => false,
             // Any other fault does the same right after the sync.
@@ -108,6 +113,57 @@ impl Recorder {
         }
     }
 
+    /// Records a message to or from a victim in a baseline. What `senders` allow has been recorded for them.
+    pub fn record_message(
+        &mut self,
+        exposures: &[Exposure],
+        senders: &[Exposure],
+        observed: &Observed<'_>,
+        at: Duration,
+    ) {
+        let is_wanted = self.is_baseline && self.is_recording();
+        let Some(sent) = observed.transfer.and_then(Sent::of).filter(|_| is_wanted) else { return };
+        let (message, content) = observed.message().zip(observed.content()).expect("it was sent");
+        let mut actions = allowed_actions(exposures);
+        actions
+            .retain(|action| sent.allows(*action) && !senders.iter().any(|it| it.allows(*action)));
+        if actions.is_empty() {
+            return;
+        }
+        let victim = exposures[0].victim.name();
+        let rank = self.message_ranker.rank(
+            (&victim, &observed.call),
+            message,
+            content,
+            observed.decoded(),
+        );
+        self.usage(exposures);
+        self.message_points.push(Point {
+            victim,
+            is_pod: exposures[0].victim.is_pod,
+            moment: Moment::Call(observed.nth, observed.call.clone()),
+            actions,
+            peers: Vec::new(),
+            damages: Vec::new(),
+            at,
+            rank,
+        });
+    }
+
+    fn usage(&mut self, exposures: &[Exposure]) -> &mut Usage {
+        let victim = &exposures[0].victim;
+        let usage = self.victims.entry(victim.name()).or_insert_with(|| Usage {
+            victim: victim.clone(),
+            peers: BTreeSet::new(),
+            exposures: BTreeMap::new(),
+            has_changed_files: true,
+        });
+        for exposure in exposures {
+            usage.exposures.entry(exposure.window).or_insert_with(|| exposure.clone());
+        }
+        usage
+    }
+
     /// Records a point without a call.
     pub fn record_time(&mut self, exposures: &[Exposure], moment: &Moment, at: Duration) {
         let Some(ranker) = &mut self.ranker else { return };
@@ -115,7 +171,10 @@ impl Recorder {
         if !self.points.iter().any(|point| point.moment == *moment && point.victim == name) {
             let rank = ranker.rank(&name, None, None);
             let mut actions = allowed_actions(exposures);
-            actions.retain(|action| !matches!(action, Action::LoseReply | Action::FailLookups));
+            actions.retain(|action| {
+                !action.traits().needs_message
+                    && !matches!(action, Action::LoseReply | Action::FailLookups)
+            });
             self.add(exposures, moment.clone(), actions, Vec::new(), at, rank);
         }
     }
@@ -130,26 +189,17 @@ impl Recorder {
         rank: Rank,
     ) {
         let victim = &exposures[0].victim;
-        let name = victim.name();
-        let usage = self.victims.entry(name.clone());
-        let usage = usage.or_insert_with(|| Usage {
-            victim: victim.clone(),
-            peers: BTreeSet::new(),
-            exposures: BTreeMap::new(),
-            has_changed_files: true,
-        });
+        let is_baseline = self.is_baseline;
+        let usage = self.usage(exposures);
         usage.peers.extend(peers.iter().cloned());
-        for exposure in exposures {
-            usage.exposures.entry(exposure.window).or_insert_with(|| exposure.clone());
-        }
         // A schedule has one damage for all its power losses, so only a first fault chooses it.
-        let can_damage = self.is_baseline
+        let can_damage = is_baseline
             && actions.contains(&Action::PowerOff)
             && std::mem::take(&mut usage.has_changed_files);
         let damages = if can_damage { distinct_damages(&victim.host) } else { Vec::new() };
         if self.is_baseline || !rank.is_repeat {
             self.points.push(Point {
-                victim: name,
+                victim: victim.name(),
                 is_pod: victim.is_pod,
                 moment,
                 actions,
@@ -163,7 +213,7 @@ impl Recorder {
 
     /// Moves the points into `trace`. `start` is the time at which chaos began.
     pub fn finish(self, start: Duration, trace: &mut Trace) {
-        let Recorder { mut points, victims, mut counts, is_baseline, .. } = self;
+        let Recorder { mut points, message_points, victims, mut counts, is_baseline, .. } = self;
         let reaches =
             BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(usage))));
         for point in &mut points {
@@ -177,6 +227,8 @@ impl Recorder {
                 matches!(point.moment, Moment::Call(..)) || point.at + LAST_MOMENT < trace.length;
             is_in_time && !point.actions.is_empty()
         });
+        counts.points_without_repeats = points.iter().filter(|point| !point.rank.is_repeat).count();
+        points.extend(message_points);
         let config = &config();
         let durations = Durations::of(config);
         for point in &points {
@@ -187,8 +239,7 @@ impl Recorder {
                         .extend(point.actions.iter().filter_map(|it| exposure.allowance(*it)));
                 }
             }
-            counts.points_without_repeats += usize::from(!point.rank.is_repeat);
-            counts.faults += durations.choices(point, trace.length).len();
+            counts.faults += durations.choices(point, trace).len();
         }
         points.sort_by_key(|point| (point.rank.is_repeat, point.rank.level));
         points.truncate(if is_baseline {

@@ -6,9 +6,8 @@ use super::calls::Observed;
 use super::windows::WindowId;
 use crate::faults::active::Undo;
 use crate::model::kinds::Action;
-use crate::model::message::contains;
 use crate::model::schedule::{Fault, Moment};
-use crate::search::shared::pins::{Anchor, Words, matches_file};
+use crate::search::shared::pins::{Anchor, Heard, Words, matches_file};
 use crate::search::shared::trace::Start;
 use crate::state::report::{EntryId, report};
 
@@ -16,7 +15,7 @@ use crate::state::report::{EntryId, report};
 pub(super) struct Scheduled {
     pub fault: Fault,
     /// The messages of the calls that have counted towards its moment.
-    messages: RefCell<Vec<Vec<u8>>>,
+    messages: RefCell<Vec<Heard>>,
     /// The same for their files. A sync of everything has an empty name.
     files: RefCell<Vec<String>>,
     /// Its log entry and its start, once it has started.
@@ -57,10 +56,12 @@ impl Scheduled {
             return is_counted && files.len() == *nth as usize && observed.is(wanted);
         };
         let mut messages = self.messages.borrow_mut();
+        let heard = Heard::new(&message.bytes, observed.decoded());
+        let Fault { words, words_are_in, .. } = &self.fault;
         let is_counted = messages.len() < *nth as usize
-            && self.fault.words.iter().all(|word| contains(&message.head, word));
+            && words.iter().all(|word| heard.has(*words_are_in, word));
         if is_counted {
-            messages.push(message.head.clone());
+            messages.push(heard);
         }
         is_counted && messages.len() == *nth as usize
     }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::points::Point;
+use super::trace::Trace;
 use crate::model::config::Config;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Call, Damage, Moment};
@@ -17,6 +18,14 @@ const DEFAULT_DURATIONS: Durations = Durations {
 
 /// This long, a failing disk fails one sync, but not its retry.
 const ONE_SYNC: Duration = Duration::from_millis(1);
+
+/// In milliseconds.
+const ROUND: [u64; 23] = [
+    10, 20, 50, 100, 200, 500, 1000, 2000, 3000, 5000, 10_000, 15_000, 20_000, 30_000, 45_000,
+    60_000, 120_000, 180_000, 300_000, 600_000, 1_200_000, 1_800_000, 3_600_000,
+];
+/// A hold that only lets other requests overtake stays below typical timeouts.
+const OVERTAKING_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Durations {
@@ -42,9 +51,21 @@ impl Durations {
         })
     }
 
-    /// `length` is the duration of chaos in the run.
-    pub fn choices(self, point: &Point, length: Duration) -> Vec<Choice<'_>> {
-        let remaining = length.saturating_sub(point.at);
+    /// Returns the shortest duration, and the round ones between it and the longest.
+    pub fn rounds(self) -> impl Iterator<Item = Duration> {
+        let rounds = ROUND.into_iter().map(Duration::from_millis);
+        [self.short].into_iter().chain(rounds.filter(move |it| self.short < *it && *it < self.long))
+    }
+
+    /// Returns a time in which the rest of a test's work can be done twice, including a poll.
+    fn overtaking(self, rest: Duration) -> Duration {
+        let enough = (2 * rest).min(OVERTAKING_MAX);
+        self.rounds().find(|duration| *duration >= enough).unwrap_or(self.long)
+    }
+
+    /// `trace` is that of the run with the point.
+    pub fn choices<'a>(self, point: &'a Point, trace: &Trace) -> Vec<Choice<'a>> {
+        let remaining = trace.length.saturating_sub(point.at);
         // If the long fault would outlast the test, its recovery would never be seen.
         let fitting = Duration::from_secs(remaining.as_secs() * 2 / 3);
         let fits = fitting.as_secs() >= 2
@@ -54,6 +75,9 @@ impl Durations {
         for &action in &point.actions {
             let mut durations = match action {
                 _ if is_instant(point, action) => vec![Duration::ZERO],
+                Action::Hold => {
+                    vec![self.overtaking(trace.end.saturating_sub(point.at)), self.long]
+                }
                 // After its shutdown, a program is as absent as after a kill.
                 Action::Terminate if point.actions.contains(&Action::Kill) => vec![self.short],
                 Action::FailDisk if matches!(point.moment, Moment::Call(_, Call::DuringSync)) => {

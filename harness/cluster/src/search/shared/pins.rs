@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::message::{contains, stable_words};
-use crate::model::schedule::{Fault, Moment, fits_file_name};
+use crate::model::message::{Decoded, contains, head, stable_words};
+use crate::model::schedule::{Fault, Moment, WordsIn, fits_file_name};
 
 /// What tells the call at which a fault has started from the earlier ones of its kind.
 #[derive(Clone, Serialize, Deserialize)]
@@ -60,22 +60,52 @@ pub(crate) fn matches_file(pattern: &str, name: &str) -> bool {
     inner.and_then(|inner| middle.split('*').try_fold(inner, after)).is_some()
 }
 
+/// The part of a message in which a pin looks for its words.
+pub(crate) struct Heard {
+    head: Vec<u8>,
+    topic: Option<String>,
+    executes: bool,
+}
+
+impl Heard {
+    pub fn new(bytes: &[u8], decoded: Option<&Decoded>) -> Self {
+        Heard {
+            head: head(bytes).to_vec(),
+            topic: decoded.map(|decoded| decoded.topic.clone()),
+            executes: decoded.is_some_and(|decoded| decoded.executes),
+        }
+    }
+
+    pub fn has(&self, place: WordsIn, word: &str) -> bool {
+        match (place, &self.topic) {
+            (WordsIn::Bytes, _) => contains(&self.head, word),
+            (WordsIn::Sql, Some(sql)) if self.executes => contains(sql.as_bytes(), word),
+            (WordsIn::Sql, _) => false,
+        }
+    }
+}
+
 /// The words of a message.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Words {
     words: Vec<String>,
+    place: WordsIn,
     /// For each earlier call of this kind, a bit for each of the words that it had.
     earlier: Vec<u8>,
 }
 
 impl Words {
-    pub fn new(message: &[u8], earlier: &[Vec<u8>]) -> Self {
-        let words = stable_words(message);
-        let mask = |message: &Vec<u8>| {
-            let bits = words.iter().enumerate().filter(|(_, word)| contains(message, word));
+    pub fn new(message: &Heard, earlier: &[Heard]) -> Self {
+        let place = if message.executes { WordsIn::Sql } else { WordsIn::Bytes };
+        let mut words =
+            stable_words(message.topic.as_ref().map_or(&message.head, String::as_bytes));
+        // A topic can also have words of ours.
+        words.retain(|word| message.has(place, word));
+        let mask = |message: &Heard| {
+            let bits = words.iter().enumerate().filter(|(_, word)| message.has(place, word));
             bits.map(|(index, _)| 1 << index).sum()
         };
-        Words { earlier: earlier.iter().map(mask).collect(), words }
+        Words { earlier: earlier.iter().map(mask).collect(), words, place }
     }
 
     /// Gives the fault its words, and returns the number of earlier calls that have them.
@@ -84,6 +114,9 @@ impl Words {
         let is_kept = |word: &String| other.is_none_or(|other| other.words.contains(word));
         let kept = Vec::from_iter(self.words.iter().enumerate().filter(|(_, word)| is_kept(word)));
         let required: u8 = kept.iter().map(|(index, _)| 1 << index).sum();
+        if !kept.is_empty() {
+            fault.words_are_in = self.place;
+        }
         fault.words = kept.into_iter().map(|(_, word)| word.clone()).collect();
         self.earlier.iter().filter(|mask| *mask & required == required).count()
     }

@@ -9,12 +9,14 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
+use harness_sim::io_events::Message;
 use serde::{Deserialize, Serialize};
 
 use super::counter::{Counter, log};
 use crate::model::kinds::Action;
-use crate::model::message::words;
+use crate::model::message::{Decoded, stable_words, words};
 use crate::model::schedule::{Call, Damage, Moment};
+use crate::state::conversations::{Flow, reversed};
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Point {
@@ -87,6 +89,51 @@ impl Ranker {
             level,
             is_repeat: !is_kept,
             is_new: repeats == 0 && variants == 0,
+        }
+    }
+}
+
+/// Ranks the messages that a fault could hold or replace. Level 0 is the first of each distinct message.
+#[derive(Default)]
+pub(crate) struct MessageRanker {
+    /// The latest request on each connection, and whether it was one of setup.
+    requests: BTreeMap<Flow, (u64, bool)>,
+    occurrences: Counter<u64>,
+}
+
+/// Holding a login mostly does the same as holding the request after it.
+const SETUP_LEVEL: u32 = 2;
+
+impl MessageRanker {
+    pub fn rank(
+        &mut self,
+        series: (&str, &Call),
+        message: &Message,
+        content: Content,
+        decoded: Option<&Decoded>,
+    ) -> Rank {
+        let own = match (decoded, stable_words(content.head)) {
+            (Some(decoded), _) if decoded.executes => {
+                hash(decoded.topic.replace(|it: char| it.is_numeric(), ""))
+            }
+            // Only its size tells one encrypted message from another.
+            (None, words) if words.is_empty() => hash(content.size),
+            (_, words) => hash(words),
+        };
+        let is_setup = decoded.is_some_and(|decoded| decoded.is_setup);
+        // Replies such as `SELECT 1` differ in what they answer.
+        let (request, follows_setup) =
+            self.requests.get(&reversed(message.flow)).copied().unwrap_or_default();
+        if message.is_client {
+            self.requests.insert(message.flow, (own, is_setup));
+        }
+        let class = hash((series, own, request));
+        let repeats = self.occurrences.next(class);
+        Rank {
+            class: Class(class),
+            level: log(repeats) + if is_setup || follows_setup { SETUP_LEVEL } else { 0 },
+            is_repeat: repeats > 4 && !repeats.is_power_of_two(),
+            is_new: repeats == 0,
         }
     }
 }

@@ -47,6 +47,10 @@ pub(crate) struct Trace {
     pub(crate) offered: BTreeSet<Allowance>,
     /// The time from the start of chaos to its end.
     pub(crate) length: Duration,
+    /// The same to the end of the test.
+    pub(crate) end: Duration,
+    /// When a program has said something new during the run's only fault, counted from that fault's start.
+    pub(crate) reactions: Vec<Duration>,
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
     pub(crate) points: Vec<Point>,
     pub(crate) counts: Counts,
@@ -64,6 +68,12 @@ pub(crate) struct Counts {
 }
 
 impl Trace {
+    /// Returns the kinds of the faults that have started.
+    pub fn kinds(&self) -> BTreeSet<String> {
+        let allowances = self.starts.iter().flatten().flat_map(|start| &start.allowances);
+        allowances.map(|allowance| allowance.kind.clone()).collect()
+    }
+
     /// Returns the error for a pinned fault that has not tested anything.
     pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {
         if let Some(index) = self.starts.iter().position(Option::is_none) {

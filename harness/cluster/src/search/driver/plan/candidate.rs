@@ -50,7 +50,7 @@ pub(super) fn candidates<'a>(
 ) -> Vec<Candidate<'a>> {
     let mut all = Vec::new();
     for point in &trace.points {
-        for choice in durations.choices(point, trace.length) {
+        for choice in durations.choices(point, trace) {
             let cost = point.rank.level + action_cost(choice.action, &point.moment);
             all.push(Candidate { base, point, choice, cost, overlaps: false });
         }
@@ -79,6 +79,13 @@ pub(super) fn sort_by_cost(candidates: &mut [Candidate<'_>]) {
 }
 
 impl Plan {
+    /// Removes the first schedules.
+    pub fn take(&mut self, count: usize) -> Plan {
+        let count = count.min(self.schedules.len());
+        let (schedules, origins) = (self.schedules.drain(..count), self.origins.drain(..count));
+        Plan { schedules: schedules.collect(), origins: origins.collect(), candidates: count }
+    }
+
     /// Removes the cheapest candidates, and returns their schedules.
     pub(super) fn cheapest(
         candidates: &mut Vec<Candidate<'_>>,
@@ -105,15 +112,8 @@ impl Plan {
             // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave `Env::disk` to the seed.
             let loses_all = action == Action::PowerOff && duration == durations.short;
             schedule.damage = schedule.damage.or(damage).or(loses_all.then_some(Damage::All));
-            schedule.faults.push(Fault {
-                action,
-                victim: point.victim.clone(),
-                peer: peer.cloned(),
-                moment: point.moment.clone(),
-                words: Vec::new(),
-                file: None,
-                duration,
-            });
+            let fault = Fault::new(action, point.victim.clone(), point.moment.clone(), duration);
+            schedule.faults.push(Fault { peer: peer.cloned(), ..fault });
             plan.schedules.push(schedule);
             plan.origins.push(Origin { cost, class: point.rank.class });
         }

@@ -24,6 +24,7 @@
 //! | module | plans |
 //! |---|---|
 //! | `singles` | one fault, from the baseline's points |
+//! | `timeouts` | the same faults with durations that their runs suggest |
 //! | `combinations` | a second and a third fault, from the points of the runs that passed |
 //! | `random` | schedules for other seeds, and variations without faults |
 
@@ -31,5 +32,6 @@ mod candidate;
 pub(super) mod combinations;
 pub(super) mod random;
 pub(super) mod singles;
+pub(super) mod timeouts;
 
 pub(super) use candidate::{Passed, Plan};

@@ -25,7 +25,9 @@ pub(crate) fn schedule(baseline: &Trace, durations: Durations, seed: u64) -> Sch
             (0, Moment::Call(nth, call)) => {
                 Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
             }
-            _ if action == Action::LoseReply => point.moment.clone(),
+            _ if action == Action::LoseReply || action.traits().needs_message => {
+                point.moment.clone()
+            }
             (1, _) if !faults.is_empty() => Moment::DuringPrevious,
             (2, _) | (_, Moment::Time(_)) => {
                 Moment::Time(whole_millis(rng.duration(Duration::ZERO..baseline.length)))
@@ -37,15 +39,7 @@ pub(crate) fn schedule(baseline: &Trace, durations: Durations, seed: u64) -> Sch
         let duration = short * (1 + rng.below(steps as u64) as u32);
         let duration = if is_instant(point, action) { Duration::ZERO } else { duration };
         let peer = action.traits().peer_word.and_then(|_| rng.pick(&point.peers)).cloned();
-        faults.push(Fault {
-            action,
-            victim: point.victim.clone(),
-            peer,
-            moment,
-            words: Vec::new(),
-            file: None,
-            duration,
-        });
+        faults.push(Fault { peer, ..Fault::new(action, point.victim.clone(), moment, duration) });
     }
     let has_power_loss = faults.iter().any(|fault| fault.action == Action::PowerOff);
     Schedule {

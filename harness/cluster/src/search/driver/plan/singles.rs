@@ -17,6 +17,8 @@ const FIRST_AT_A_REPEAT: [Action; 2] = [Action::LoseReply, Action::Kill];
 /// The single faults that no stage has taken yet.
 pub(crate) struct Singles<'a> {
     remaining: Vec<Candidate<'a>>,
+    /// Those that hold or replace a message have stages of their own.
+    messages: Vec<Candidate<'a>>,
     durations: Durations,
 }
 
@@ -28,7 +30,23 @@ struct Place<'a> {
 
 impl<'a> Singles<'a> {
     pub fn new(base: &'a Schedule, baseline: &'a Trace, durations: Durations) -> Self {
-        Singles { remaining: candidates(base, baseline, durations), durations }
+        let all = candidates(base, baseline, durations).into_iter();
+        let (messages, remaining) =
+            all.partition(|single| single.choice.action.traits().needs_message);
+        Singles { remaining, messages, durations }
+    }
+
+    /// Takes the faults of each distinct message.
+    pub fn first_messages(&mut self, budget: usize) -> Plan {
+        let distinct = self.messages.iter().filter(|single| single.cost == 0).count();
+        self.later_messages(budget.min(distinct))
+    }
+
+    pub fn later_messages(&mut self, budget: usize) -> Plan {
+        let ranked = self.messages.iter().filter(|single| !single.point.rank.is_repeat).count();
+        sort_by_cost(&mut self.messages);
+        self.messages.sort_by_key(|single| single.point.rank.is_repeat);
+        Plan::first(&mut self.messages, budget.min(ranked), self.durations)
     }
 
     /// Takes faults at the points that are not repeats.
@@ -44,6 +62,7 @@ impl<'a> Singles<'a> {
 
     /// Takes from all remaining faults. Every call gets one fault before any gets a second.
     pub fn further(mut self, budget: usize) -> Plan {
+        self.remaining.append(&mut self.messages);
         Rng::from_key(0).shuffle(&mut self.remaining);
         self.remaining.sort_by_key(|Candidate { point, choice, .. }| {
             let priority = FIRST_AT_A_REPEAT.iter().position(|action| *action == choice.action);

@@ -1,6 +1,10 @@
-//! Reads the first bytes of a message, for reports and pins. Knowledge of protocols belongs here.
+//! Finds the words in a message of any protocol.
+
+use super::shorten;
 
 const TEXT_MAX: usize = 64;
+/// Users' pins count the messages that have their words in this many bytes, so it never changes.
+const HEAD_SIZE: usize = 512;
 /// The first byte of a TLS record, whose content is random.
 const TLS_RECORDS: std::ops::RangeInclusive<u8> = 20..=23;
 /// Shorter runs of letters also occur in binary counters.
@@ -14,18 +18,15 @@ fn is_encrypted(message: &[u8]) -> bool {
     matches!(message, [kind, 3, ..] if TLS_RECORDS.contains(kind))
 }
 
+pub(crate) fn head(message: &[u8]) -> &[u8] {
+    &message[..message.len().min(HEAD_SIZE)]
+}
+
 /// Returns the text in a message, without what a binary protocol puts around it.
 pub(crate) fn readable_text(head: &[u8]) -> String {
     let is_text = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
-    let first_line = head.split(|byte| *byte == b'\r').next().unwrap_or_default();
     let pieces = if is_encrypted(head) {
         Vec::new()
-    } else if first_line.windows(6).any(|bytes| bytes == b"HTTP/1")
-        && first_line.iter().all(is_text)
-    {
-        vec![first_line]
-    } else if head.iter().all(is_text) && is_redis_length(first_line) {
-        head.split(u8::is_ascii_whitespace).filter(|line| !is_redis_length(line)).collect()
     } else if head.iter().all(is_text) {
         vec![head]
     } else {
@@ -33,16 +34,7 @@ pub(crate) fn readable_text(head: &[u8]) -> String {
             |piece: &&[u8]| piece.windows(3).any(|bytes| bytes.iter().all(u8::is_ascii_alphabetic));
         head.split(|byte| !is_text(byte)).filter(has_word).collect()
     };
-    let joined = pieces.join(&b' ');
-    let mut text = Vec::from_iter(String::from_utf8_lossy(&joined).split_whitespace()).join(" ");
-    if text.len() > TEXT_MAX {
-        text.replace_range(TEXT_MAX.., "…");
-    }
-    text
-}
-
-fn is_redis_length(line: &[u8]) -> bool {
-    matches!(line, [b'*' | b'$', digits @ ..] if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit))
+    shorten(&String::from_utf8_lossy(&pieces.join(&b' ')), TEXT_MAX)
 }
 
 /// Returns the readable words of a message.
@@ -59,15 +51,9 @@ pub(crate) fn contains(message: &[u8], word: &str) -> bool {
     starts.any(|start| !message.get(start + word.len()).is_some_and(u8::is_ascii_alphabetic))
 }
 
-/// Returns the first words that name an operation, without IDs, headers and query strings.
+/// Returns the first words that name an operation, without IDs and lengths.
 pub(crate) fn stable_words(message: &[u8]) -> Vec<String> {
-    let line_end = message.iter().position(|byte| *byte == b'\r').unwrap_or(message.len());
-    let message = match message[..line_end].windows(5).position(|bytes| bytes == b"HTTP/") {
-        _ if is_encrypted(message) => &[],
-        Some(0) => &message[..4],
-        Some(version) => message[..version].split(|byte| *byte == b'?').next().unwrap_or_default(),
-        None => message,
-    };
+    let message = if is_encrypted(message) { &[] } else { message };
     let mut words = Vec::new();
     let mut start = 0;
     for token in message.split(|byte| !byte.is_ascii_alphanumeric() && !b"-_".contains(byte)) {
@@ -95,10 +81,8 @@ fn is_word(text: &str) -> bool {
 #[test]
 fn message_shows_its_text_without_framing() {
     for (message, expected) in [
-        (&b"POST /charge HTTP/1.1\r\nhost: bank\r\n\r\n"[..], "POST /charge HTTP/1.1"),
-        (b"Q\0\0\0\x0bCOMMIT\0", "COMMIT"),
+        (&b"Q\0\0\0\x0bCOMMIT\0"[..], "COMMIT"),
         (b"+5\n", "+5"),
-        (b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n", "INCR n"),
         (b"\x1b[31m\xff\0x", ""),
         (b"\x17\x03\x03\0\x10abcdef", ""),
     ] {
@@ -108,16 +92,12 @@ fn message_shows_its_text_without_framing() {
 }
 
 #[test]
-fn ids_headers_and_lengths_are_not_stable_words() {
+fn ids_and_lengths_are_not_stable_words() {
     for (message, expected) in [
-        (
-            "POST /api/orders/7f3a-beef/charge?key=abc HTTP/1.1\r\nhost: bank\r\n",
-            "POST api orders charge",
-        ),
-        ("HTTP/1.1 200 OK\r\ndate: Sun", "HTTP"),
-        ("Q\0\0\0\x0bCOMMIT\0", "COMMIT"),
+        ("POST /api/orders/7f3a-beef/charge", "POST api orders charge"),
+        ("HTTP/1.1 200", "HTTP"),
         ("Q\0\0\0Finsert into orders values (1)\0", "into orders values"),
-        ("*2\r\n$4\r\nINCR\r\n$7\r\norder-1\r\n", "INCR"),
+        ("INCR order-1", "INCR"),
         (r#"{"op":"createOrder","token":"xKQzPw"}"#, "createOrder token"),
         ("\x17\x03\x03\0\x10abcdef", ""),
     ] {

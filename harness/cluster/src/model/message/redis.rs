@@ -1,0 +1,84 @@
+//! Redis, with RESP2 or RESP3.
+//!
+//! The library reads the values, and this module the headers of arrays and maps. It therefore shows the start of a
+//! command that takes several writes, and no nesting can exhaust the stack.
+
+use redis_protocol::resp3::decode::complete;
+use redis_protocol::resp3::types::{OwnedFrame, Resp3Frame};
+
+use super::values::printable;
+use super::{Decoded, Sender, shorten};
+
+const TEXT_MAX: usize = 100;
+const SETUP_COMMANDS: [&str; 4] = ["AUTH", "CLIENT", "HELLO", "SELECT"];
+
+pub(super) fn is_start(bytes: &[u8]) -> bool {
+    matches!(bytes, [b'*', digit, ..] if digit.is_ascii_digit())
+}
+
+/// Returns `None` if the write starts inside a value.
+pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
+    let mut text = String::new();
+    // The number of values that each open array lacks.
+    let mut open = Vec::<usize>::new();
+    // A command is an array, but reads better without brackets.
+    let [opening, closing] = if sender == Sender::Client { ["", ""] } else { ["[", "]"] };
+    while !bytes.is_empty() && text.len() <= TEXT_MAX {
+        let Some((item, size)) = next_item(bytes) else {
+            text += if text.is_empty() { return None } else { "…" };
+            break;
+        };
+        bytes = &bytes[size..];
+        match item {
+            Item::Value(value) => text += &value,
+            Item::Array(0) => text += "[]",
+            Item::Array(length) => {
+                text += opening;
+                open.push(length);
+                continue;
+            }
+        }
+        while open.pop_if(|missing| *missing == 1).is_some() {
+            text += closing;
+        }
+        open.last_mut().into_iter().for_each(|missing| *missing -= 1);
+        text += if open.is_empty() { "; " } else { " " };
+    }
+    let text = shorten(text.trim_end_matches("; "), TEXT_MAX);
+    let is_setup = |command: &str| {
+        let name = command.split(' ').next().unwrap_or_default();
+        SETUP_COMMANDS.iter().any(|setup| setup.eq_ignore_ascii_case(name))
+    };
+    let is_setup = sender == Sender::Client && text.split("; ").all(is_setup);
+    Some(Decoded { topic: text.clone(), text, is_setup, ..Decoded::default() })
+}
+
+enum Item {
+    Value(String),
+    /// The header of this many values.
+    Array(usize),
+}
+
+/// Also returns its size.
+fn next_item(bytes: &[u8]) -> Option<(Item, usize)> {
+    let line = bytes.split_inclusive(|byte| *byte == b'\n').next()?;
+    let length = || str::from_utf8(&line[1..]).ok()?.trim_end().parse::<usize>().ok();
+    let item = match line {
+        b"$-1\r\n" | b"*-1\r\n" => Item::Value("nil".to_owned()),
+        [b'*' | b'~' | b'>', ..] => Item::Array(length()?),
+        [b'%' | b'|', ..] => Item::Array(length()?.checked_mul(2)?),
+        [b'$' | b'!' | b'=', ..] if length()? > bytes.len() => return None,
+        _ => {
+            let (frame, size) = complete::decode(bytes).ok()??;
+            let value = match &frame {
+                OwnedFrame::Null => "nil".to_owned(),
+                OwnedFrame::BlobString { data, .. } if data.is_empty() => "\"\"".to_owned(),
+                OwnedFrame::BlobString { data, .. } => printable(data),
+                OwnedFrame::Boolean { data, .. } => data.to_string(),
+                _ => frame.to_string()?,
+            };
+            return Some((Item::Value(value), size)).filter(|_| size <= bytes.len());
+        }
+    };
+    Some((item, line.len()))
+}
