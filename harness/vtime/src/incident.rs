@@ -5,8 +5,13 @@ use std::path::PathBuf;
 /// Something that a [watched](crate::Launch::watch) program has done or suffered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incident {
-    /// A thread of a Rust program has panicked, and its hook has returned. A stripped program has no such incident.
-    Panic,
+    /// A thread of a Rust program has panicked, and its hook has returned or has ended the process.
+    Panic {
+        /// Whether it is the first thread of its process.
+        is_in_main_thread: bool,
+    },
+    /// A Rust program without symbols has started. It causes no [`Incident::Panic`].
+    Stripped,
     /// The processor has ended a process other than the first, for example with `SIGSEGV`.
     Crash {
         /// The signal.

@@ -20,7 +20,7 @@ use crate::go::{Counter, Sites};
 use crate::kernel::PointEntry;
 use crate::libraries;
 use crate::random::Stream;
-use crate::rust;
+use crate::rust::{self, Panics};
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
@@ -52,6 +52,17 @@ pub(crate) struct Process {
     pub clock: u64,
     /// The descriptor that was an `epoll` at the last look, or -1. A `Cell` would take `Sync` from `Child`.
     pub epoll: AtomicI32,
+    /// The thread that is in the hook of a panic.
+    pub panicking: Option<i32>,
+    /// In a Go program, the signal of its last invalid instruction or access, and the time.
+    pub fault: Option<(i32, Duration)>,
+}
+
+/// A place that a panic passes.
+#[derive(Clone, Copy)]
+pub(crate) enum Breakpoint {
+    BeforeHook,
+    AfterHook,
 }
 
 /// What we have added to the memory of a process. `fork` copies it.
@@ -67,8 +78,8 @@ pub(crate) struct Image {
     counter: Option<(u64, u64)>,
     /// In a Go program, its points and the address of its entry point.
     sites: Option<(Arc<Sites>, u64)>,
-    /// In a Rust program, the address of the breakpoint for panics, and the byte that it has replaced.
-    breakpoint: Option<(u64, u8)>,
+    /// In a Rust program, the breakpoints, each with its address and the byte that it has replaced.
+    breakpoints: Vec<(Breakpoint, u64, u8)>,
 }
 
 impl Process {
@@ -87,6 +98,8 @@ impl Process {
             random: Stream::new(0, 0),
             clock: 0,
             epoll,
+            panicking: None,
+            fault: None,
         })
     }
 
@@ -161,19 +174,28 @@ impl Process {
         Some(())
     }
 
-    /// Makes a Rust program stop with `SIGTRAP` when it panics.
-    pub fn break_at_panics(&mut self) -> Option<()> {
-        let offset = rust::find_panic(&File::open(format!("/proc/{}/exe", self.pid)).ok()?)?;
+    /// Makes a Rust program stop with `SIGTRAP` when it panics, if it has symbols.
+    pub fn break_at_panics(&mut self) -> Option<Panics> {
+        let program = File::open(format!("/proc/{}/exe", self.pid)).ok().filter(|_| !self.is_go());
+        let panics = rust::find_panics(&program?)?;
+        if let Panics::At { before_hook, after_hook } = panics {
+            self.add_breakpoint(Breakpoint::AfterHook, after_hook)?;
+            before_hook.and_then(|offset| self.add_breakpoint(Breakpoint::BeforeHook, offset));
+        }
+        Some(panics)
+    }
+
+    fn add_breakpoint(&mut self, breakpoint: Breakpoint, offset: u64) -> Option<()> {
         let (address, mut byte) = (self.auxiliary(libc::AT_ENTRY)?.wrapping_add(offset), [0]);
         self.read(address, &mut byte).and_then(|()| self.write(address, &[BREAKPOINT])).ok()?;
-        self.image.breakpoint = Some((address, byte[0]));
+        self.image.breakpoints.push((breakpoint, address, byte[0]));
         Some(())
     }
 
-    /// Returns whether that breakpoint was at this address.
-    pub fn remove_breakpoint(&self, address: u64) -> bool {
-        let breakpoint = self.image.breakpoint.filter(|(own, _)| *own == address);
-        breakpoint.is_some_and(|(_, byte)| self.write(address, &[byte]).is_ok())
+    /// Returns the breakpoint that was at this address.
+    pub fn remove_breakpoint(&self, address: u64) -> Option<Breakpoint> {
+        let (breakpoint, _, byte) = self.image.breakpoints.iter().find(|it| it.1 == address)?;
+        self.write(address, &[*byte]).ok().map(|()| *breakpoint)
     }
 
     /// Decides whether its points make their call.

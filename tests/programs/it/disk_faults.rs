@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
 
 use anatomy_cluster::{Chaos, Failure, Program, Result, Search, Sim, sim};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -147,16 +148,161 @@ fn file_without_a_name_is_damaged_once_it_has_one() {
     require!();
     let program = Program::function(|| {
         serve(|value| {
-            let mut file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(".")?;
-            file.write_all(value.as_bytes())?;
-            let own = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
-            _ = fs::remove_file("state.new");
-            std::process::Command::new("ln").args(["-L", &own, "state.new"]).status()?;
+            match File::options().write(true).custom_flags(libc::O_TMPFILE).open(".") {
+                // Before Linux 6.10, an overlay has no such files.
+                Err(_) if fs::canonicalize(".")? != Path::new("/data") => {
+                    fs::write("state.new", value)?;
+                }
+                file => {
+                    let mut file = file?;
+                    file.write_all(value.as_bytes())?;
+                    let own = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+                    _ = fs::remove_file("state.new");
+                    std::process::Command::new("ln").args(["-L", &own, "state.new"]).status()?;
+                }
+            }
+            if std::env::var_os("SYNC").is_some() {
+                File::open("state.new")?.sync_all()?;
+            }
             fs::rename("state.new", "state")?;
             File::open(".")?.sync_all()
         });
     });
-    assert_contains(search(&program, &[Chaos::PowerLoss]).unwrap_err().message, "damaged");
+    for program in [program.clone(), program.current_dir("/usr/share")] {
+        assert_contains(search(&program, &[Chaos::PowerLoss]).unwrap_err().message, "damaged");
+        search(&program.env("SYNC", "1"), &[Chaos::PowerLoss]).unwrap();
+    }
+}
+
+#[test]
+#[expect(unsafe_code, reason = "the standard library lacks this call")]
+fn overwrite_through_a_mapping_is_torn() {
+    require!();
+    let program = Program::function(|| {
+        serve(|value| {
+            let file = File::options()
+                .create(true)
+                .truncate(false)
+                .read(true)
+                .write(true)
+                .open("state")?;
+            let (size, fd) = (value.len(), file.as_raw_fd());
+            file.set_len(size as u64)?;
+            // SAFETY: the new mapping has room for the value.
+            unsafe {
+                let place = libc::mmap(
+                    std::ptr::null_mut(),
+                    size,
+                    libc::PROT_WRITE,
+                    libc::MAP_SHARED,
+                    fd,
+                    0,
+                );
+                place.copy_from(value.as_ptr().cast(), size);
+                check(libc::msync(place, size, libc::MS_SYNC))
+            }
+        });
+    });
+    let pin = "power off db during its 1st sync of state, for 500ms; tear unsynced writes";
+    assert_found(program, Chaos::PowerLoss, "damaged", pin);
+}
+
+fn check(result: i32) -> io::Result<()> {
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+#[test]
+#[expect(unsafe_code, reason = "the standard library lacks this call")]
+fn exchange_of_names_works_and_needs_a_sync() {
+    require!();
+    let program = Program::function(|| {
+        serve(|value| {
+            File::options().create(true).append(true).open("state")?;
+            fs::write("state.new", value)?;
+            File::open("state.new")?.sync_all()?;
+            let (here, new, old) = (libc::AT_FDCWD, c"state.new".as_ptr(), c"state".as_ptr());
+            // SAFETY: both names end with a zero.
+            check(unsafe { libc::renameat2(here, new, here, old, libc::RENAME_EXCHANGE) })?;
+            std::env::var_os("SYNC").map_or(Ok(()), |_| File::open(".")?.sync_all())
+        });
+    });
+    for program in [program.clone(), program.current_dir("/usr/share")] {
+        let failure = search(&program, &[Chaos::PowerLoss]).unwrap_err();
+        assert_contains(&failure.message, "the value is lost");
+        assert_contains(failure, "the exchange of");
+        search(&program.env("SYNC", "1"), &[Chaos::PowerLoss]).unwrap();
+    }
+}
+
+#[test]
+#[expect(unsafe_code, reason = "the standard library lacks this call")]
+fn full_disk_sends_what_fits() {
+    require!();
+    let program = Program::function(|| -> io::Result<()> {
+        let (source, log) = (File::open("source")?, File::options().write(true).open("log")?);
+        let mut offset = 10;
+        // SAFETY: the call writes only to `offset`.
+        let mut send = || unsafe {
+            libc::sendfile(log.as_raw_fd(), source.as_raw_fd(), &raw mut offset, 1 << 20)
+        };
+        assert_eq!([send(), send()], [4096, -1]);
+        assert_eq!((offset, &fs::read("log")?[..]), (4106, &fs::read("source")?[10..4106]));
+        Ok(())
+    });
+    sim().run(async |sim| {
+        shell_on(sim, "db", "seq 3000 > source; : > log").await?;
+        sim.full_disk("db");
+        let program = program.clone();
+        sim.client("db", async move |env| program.run(&env).await).await
+    });
+}
+
+#[test]
+fn old_writes_of_an_idle_program_survive_a_power_loss() {
+    require!();
+    for (seconds, survives) in [(20, false), (40, true)] {
+        sim().schedule("lose all unsynced writes").run(async |sim| {
+            sim.program("db", shell("echo x > file; sleep 999"));
+            sleep(secs(seconds)).await;
+            sim.power_off("db");
+            assert_eq!(sim.dir("db").join("file").exists(), survives);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn disk_error_does_not_excuse_an_exit_long_after_it() {
+    require!();
+    let run = |seconds| {
+        sim().try_run(async |sim| {
+            let script = format!("sleep 2; mkdir a && exec sleep 999; sleep {seconds}; exit 7");
+            sim.program("db", shell(&script));
+            sleep(secs(1)).await;
+            let fault = sim.full_disk("db");
+            sleep(secs(3)).await;
+            fault.end();
+            sleep(secs(150)).await;
+            Ok(())
+        })
+    };
+    run(10).unwrap();
+    assert_contains(run(100).unwrap_err().message, "exit status 7");
+}
+
+#[test]
+fn program_and_test_see_the_age_of_each_others_files() {
+    require!();
+    sim().run(async |sim| {
+        fs::write(sim.dir("db").join("put"), "x")?;
+        let script = "sleep 100; for f in given put; do echo $(($(date +%s) - $(stat -c %Y $f))); done > ages";
+        sim.program("db", shell(script).file("given", "x")).await;
+        assert_eq!(fs::read_to_string(sim.dir("db").join("ages"))?, "100\n100\n");
+        sleep(secs(5)).await;
+        let age = sim.dir("db").join("ages").metadata()?.modified()?.elapsed()?;
+        assert!(age.abs_diff(secs(5)).as_millis() < 10, "{age:?}");
+        Ok(())
+    });
 }
 
 #[test]

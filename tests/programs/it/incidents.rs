@@ -78,6 +78,70 @@ fn restart_on_error_excuses_an_exit_but_no_crash() {
 }
 
 #[test]
+fn hook_that_ends_the_program_does_not_hide_a_panic() {
+    require!();
+    let exits = Program::function(|| -> () {
+        std::panic::set_hook(Box::new(|_| std::process::exit(0)));
+        panic!("no database")
+    });
+    // This is what `panic = "abort"` does.
+    let aborts = Program::function(|| {
+        std::panic::set_hook(Box::new(|_| std::process::abort()));
+        assert!(std::env::var_os("IN_MAIN").is_none());
+        panic_in_a_thread();
+    });
+    for program in [&exits, &aborts] {
+        assert_contains(failure(program, true).unwrap_or_default(), "app panicked");
+    }
+    assert_eq!(failure(&aborts.env("IN_MAIN", "1"), true), None);
+}
+
+#[test]
+fn text_counts_as_a_panic_only_in_a_stripped_rust_program() {
+    const TEXT: &str = "thread 'main' panicked at src/main.rs:2:5:";
+    require!("rustc");
+    for quotes in [shell(&format!("echo \"{TEXT}\"")), Program::function(|| eprintln!("{TEXT}"))] {
+        assert_eq!(failure(&quotes, false), None);
+    }
+    let source = "fn main() { _ = std::thread::spawn(|| panic!(\"no luck\")).join() }";
+    let (_directory, stripped) = compile(&["rustc", "-Cstrip=symbols"], "main.rs", source);
+    assert_contains(failure(&stripped, true).unwrap_or_default(), "app panicked: no luck");
+}
+
+fn compile(compiler: &[&str], name: &str, source: &str) -> (tempfile::TempDir, Program) {
+    let directory = tempfile::tempdir().unwrap();
+    let [input, output] = [name, "app"].map(|name| directory.path().join(name));
+    std::fs::write(&input, source).unwrap();
+    let mut command = std::process::Command::new(compiler[0]);
+    command.args(&compiler[1..]).arg("-o").args([&output, &input]);
+    assert!(command.status().unwrap().success());
+    (directory, Program::new(output))
+}
+
+#[test]
+fn nil_dereference_in_go_is_a_crash_unless_it_recovers() {
+    require!("go");
+    let source = "package main\nimport \"os\"\nvar p *int
+        func main() { if len(os.Args) > 1 { defer func() { recover(); os.Exit(1) }() }; println(*p) }";
+    let (_directory, program) = compile(&["go", "build"], "main.go", source);
+    assert_contains(failure(&program, true).unwrap_or_default(), "SIGSEGV");
+    assert_eq!(failure(&program.arg("recover"), true), None);
+}
+
+#[test]
+#[expect(unsafe_code, reason = "it is meant to crash")]
+fn crash_of_a_client_fails_the_test_even_if_its_error_is_ignored() {
+    require!();
+    // SAFETY: nothing is mapped there, so the write only ends its own process.
+    let crashes = Program::function(|| unsafe { std::ptr::dangling_mut::<u8>().write_volatile(0) });
+    let result = sim().try_run(async |sim| {
+        let crashes = crashes.clone();
+        sim.client("app", async move |env| Ok(crashes.run(&env).await.is_ok())).await
+    });
+    assert_contains(result.unwrap_err().message, "SIGSEGV");
+}
+
+#[test]
 fn exit_status_after_sigterm_is_not_a_failure() {
     require!();
     sim().budget(5).search(async |sim| {

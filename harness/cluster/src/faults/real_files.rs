@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use harness_sim::posix::FileCall;
+use harness_sim::ProcessId;
+use harness_sim::posix::{FileCall, FileRead};
 
 use super::active::{ActiveFault, faults};
 use crate::hosts::system::Observer;
@@ -36,6 +37,14 @@ pub(crate) struct RealFiles {
     previous: RefCell<PathBuf>,
     /// The files that a fault should have reached, each with the explanation.
     spared: RefCell<BTreeMap<PathBuf, String>>,
+    /// The files that each process has written, and the directories that it has asked for.
+    own: RefCell<BTreeMap<(ProcessId, PathBuf), Own>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Own {
+    File,
+    Directory,
 }
 
 pub(crate) fn real_files() -> Rc<RealFiles> {
@@ -97,6 +106,14 @@ impl RealFiles {
         }
     }
 
+    /// A logger checks the length of the file that it writes, and `create_dir_all` looks at a directory that exists.
+    /// Neither recovers anything.
+    fn is_routine(&self, path: &Path, read: FileRead) -> bool {
+        let Some(unit) = units().caller() else { return false };
+        let own = self.own.borrow().get(&(unit.process().id, path.to_owned())).copied();
+        own.is_some_and(|own| own == Own::Directory || read == FileRead::Status)
+    }
+
     fn spare(&self, path: &Path, explanation: String) {
         self.spared.borrow_mut().entry(path.to_owned()).or_insert(explanation);
     }
@@ -122,6 +139,15 @@ impl Observer for RealFiles {
         let unit = units().caller().filter(|unit| user_code().runs_in(unit.process().id));
         let is_device = path.parent() == Some(Path::new("/dev")) || path.starts_with("/proc");
         let Some(unit) = unit.filter(|_| !is_device) else { return };
+        let own = match call {
+            FileCall::Write => Some(Own::File),
+            FileCall::MakeDirectory { .. } => Some(Own::Directory),
+            _ => None,
+        };
+        self.own.borrow_mut().extend(own.map(|own| ((unit.process().id, path.to_owned()), own)));
+        if call == (FileCall::MakeDirectory { is_new: false }) {
+            return;
+        }
         self.record(&unit.host, call, path);
         let (label, previous) = (unit.label(), self.previous.replace(path.to_owned()));
         let mut threats = self.threats.borrow_mut();
@@ -163,10 +189,12 @@ impl Observer for RealFiles {
         });
     }
 
-    fn on_file_read(&self, path: &Path, is_listing: bool) {
+    fn on_file_read(&self, path: &Path, read: FileRead) {
         let spared = self.spared.borrow();
+        let itself = spared.get_key_value(path).filter(|_| !self.is_routine(path, read));
+        let is_listing = read == FileRead::Listing;
         let listed = || spared.iter().find(|(file, _)| is_listing && file.parent() == Some(path));
-        if let Some((file, explanation)) = spared.get_key_value(path).or_else(listed) {
+        if let Some((file, explanation)) = itself.or_else(listed) {
             let reader = units().caller().map_or("the test".to_owned(), |unit| unit.label());
             let file = directory().shorten(file);
             report().add_gap(format!("{reader} reads {file}, but {explanation}"));

@@ -1,31 +1,38 @@
 //! Tells whether faults have failed calls on a host's disk.
 
-use harness_sim::{Fault, FaultReport};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use harness_sim::{Fault, FaultId, FaultReport};
 
 use crate::state::world;
 
+/// How long after the end of a fault its errors still explain an exit. It allows for retries, a clean-up and a pause.
+const AFTERMATH: Duration = Duration::from_secs(60);
+
 pub(crate) struct DiskErrors {
     host: String,
-    earlier: u64,
+    /// The calls that each fault had failed before.
+    earlier: BTreeMap<FaultId, u64>,
 }
 
 impl DiskErrors {
     pub fn from_now(host: &str) -> Self {
-        DiskErrors { host: host.to_owned(), earlier: count(host) }
+        let earlier = faults_of(host).map(|fault| (fault.id, fault.effects)).collect();
+        DiskErrors { host: host.to_owned(), earlier }
     }
 
-    pub fn have_occurred(&self) -> bool {
-        count(&self.host) > self.earlier
+    pub fn are_recent(&self) -> bool {
+        faults_of(&self.host).any(|fault| {
+            fault.effects > self.earlier.get(&fault.id).copied().unwrap_or(0)
+                && fault.until.is_none_or(|end| world().now() <= end + AFTERMATH)
+        })
     }
 }
 
 /// Returns whether a host's disk is full or failing.
 pub(super) fn is_broken(host: &str) -> bool {
     faults_of(host).any(|fault| fault.until.is_none())
-}
-
-fn count(host: &str) -> u64 {
-    faults_of(host).map(|fault| fault.effects).sum()
 }
 
 fn faults_of(host: &str) -> impl Iterator<Item = FaultReport> {

@@ -131,7 +131,7 @@ async fn run_user_code(main: OnceMain, env: Env) -> Result<(), String> {
     let Err(error) = LocalSet::new().run_until(main(env)).await else { return Ok(()) };
     let restarts = |unit: Rc<Unit>| {
         // Exiting is the right response to a disk that does not work.
-        unit.has_met_disk_error.set(!unit.is_client() && disk_errors.have_occurred());
+        unit.has_met_disk_error.set(!unit.is_client() && disk_errors.are_recent());
         units().restarts(&unit)
     };
     if world().is_caller_dead() || units().caller().is_some_and(restarts) {

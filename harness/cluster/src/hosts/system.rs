@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use harness_sim::ProcessId;
-use harness_sim::posix::{FileCall, Lookup, System, Variable};
+use harness_sim::posix::{FileCall, FileRead, Lookup, System, Variable};
 
 use super::names::names;
 use super::services::services;
@@ -36,10 +36,15 @@ const HIDDEN_VARIABLES: [&str; 7] = [
 pub(crate) trait Observer {
     fn on_file_change(&self, call: FileCall<'_>, path: &Path, follows_another: bool);
     fn on_file_sync(&self, path: &Path);
-    fn on_file_read(&self, path: &Path, is_listing: bool);
+    fn on_file_read(&self, path: &Path, read: FileRead);
     /// Returns whether a lasting fault or chaos is active.
     fn has_faults(&self) -> bool;
 }
+
+/// Answers [`System::date_of_file`], once the run has a real program.
+pub(crate) struct ProgramDates(pub Box<DateOfFile>);
+
+type DateOfFile = dyn Fn([u64; 2], bool) -> Option<i64>;
 
 /// It outlives the run's state, because destructors still make calls.
 pub(super) struct SimSystem {
@@ -186,10 +191,14 @@ impl System for SimSystem {
         }
     }
 
-    fn on_file_read(&self, path: &Path, is_listing: bool) {
+    fn on_file_read(&self, path: &Path, read: FileRead) {
         if state::is_active() {
-            self.observer.on_file_read(path, is_listing);
+            self.observer.on_file_read(path, read);
         }
+    }
+
+    fn date_of_file(&self, file: [u64; 2], is_creation: bool) -> Option<i64> {
+        state::find::<ProgramDates>()?.0(file, is_creation)
     }
 
     fn on_variable_listing(&self) {

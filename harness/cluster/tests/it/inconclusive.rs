@@ -80,6 +80,42 @@ fn power_loss_is_inconclusive_only_for_unsynced_files() {
 }
 
 #[test]
+fn power_loss_is_inconclusive_for_new_directories_and_links() {
+    let calls: [fn(&Path) -> std::io::Result<()>; 2] =
+        [|path| fs::create_dir(path), |path| std::os::unix::fs::symlink("v2", path)];
+    for create in calls {
+        let result = sim().try_run(async |sim| {
+            let path = sim.dir("db").join("current");
+            let own = path.clone();
+            sim.client("db", async move |_| Ok(create(&own)?)).await?;
+            sim.power_off("db");
+            Ok(path.read_link().is_ok() || path.is_dir())
+        });
+        assert_inconclusive(result, "the test reads current, but a power loss cannot undo");
+    }
+}
+
+#[test]
+fn host_may_check_the_length_of_the_log_that_it_writes() {
+    sim().budget(8).search(async |sim| {
+        let directory = sim.dir("db").join("logs");
+        sim.host("db", async move |_| {
+            loop {
+                sleep(secs(1)).await;
+                fs::create_dir_all(&directory)?;
+                let path = directory.join("log");
+                let mut log = fs::File::options().create(true).append(true).open(&path)?;
+                std::io::Write::write_all(&mut log, b"line")?;
+                assert!(path.metadata()?.len() < 1000);
+            }
+        });
+        sim.chaos("db", &[Chaos::PowerLoss, Chaos::Kill]);
+        sleep(secs(5)).await;
+        Ok(())
+    });
+}
+
+#[test]
 fn explicit_disk_fault_does_not_let_a_real_write_succeed() {
     for begin in [Sim::full_disk, Sim::failing_disk] as [fn(Sim, &'static str) -> _; 2] {
         let result = sim().try_run(async |sim| {

@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::ffi::FileId;
+use super::with_system;
 use crate::state::with_state;
 use crate::thread::entropy;
 use crate::thread::handoff::on_run_thread;
@@ -51,10 +52,13 @@ pub(super) fn forget() {
 /// Returns what the caller sees in place of a stamp of a file, given the real time.
 pub(super) fn translate(file: FileId, stamp: i64, is_creation: bool, real_now: i64) -> i64 {
     let now = now();
-    on_run_thread(|| match CHANGED.with_borrow(|changed| changed.get(&file).copied()) {
+    let own = on_run_thread(|| CHANGED.with_borrow(|changed| changed.get(&file).copied()));
+    let own = own.map(|times| if is_creation { times.created } else { times.modified });
+    let of_program = with_system(|it| it.date_of_file([file.device, file.inode], is_creation));
+    let dates = own.into_iter().chain(of_program.flatten());
+    on_run_thread(|| match if is_creation { dates.min() } else { dates.max() } {
         Some(_) if stamp.abs_diff(real_now) > RECENT as u64 => stamp,
-        Some(times) if is_creation => times.created,
-        Some(times) => times.modified,
+        Some(date) => date,
         // The file is older than the run.
         None if now < stamp && stamp <= real_now => {
             with_state(|state| state.wall_at(Default::default(), 0).0.min(now)).unwrap_or(now)

@@ -84,7 +84,10 @@ pub trait System {
     /// Reports that the running process syncs a real file or directory.
     fn on_file_sync(&self, path: &Path);
     /// Reports that the caller opens a real file or directory for reading, or asks whether it exists.
-    fn on_file_read(&self, path: &Path, is_listing: bool);
+    fn on_file_read(&self, path: &Path, read: FileRead);
+    /// Returns when a real program has last written the file with this device and inode, or created it, in
+    /// nanoseconds since the Unix epoch.
+    fn date_of_file(&self, file: [u64; 2], is_creation: bool) -> Option<i64>;
     /// Reports that the running process goes through all variables, as `std::env::vars` does.
     fn on_variable_listing(&self);
 }
@@ -92,7 +95,7 @@ pub trait System {
 /// A call that changes a real file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileCall<'a> {
-    /// It creates or truncates the file.
+    /// It creates or truncates the file, or creates a link.
     Create,
     /// It writes to the file.
     Write,
@@ -100,6 +103,22 @@ pub enum FileCall<'a> {
     Rename(&'a Path),
     /// It removes the file.
     Remove,
+    /// It has asked for a new directory.
+    MakeDirectory {
+        /// Whether the call has created it.
+        is_new: bool,
+    },
+}
+
+/// What a call learns about a real file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileRead {
+    /// Its bytes, or the target of a link.
+    Content,
+    /// Whether it exists, its length and the like.
+    Status,
+    /// The names in a directory.
+    Listing,
 }
 
 /// The result of [`System::resolve`].

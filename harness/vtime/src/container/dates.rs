@@ -5,6 +5,8 @@
 //! set, stay as they are, and the kernel answers for a file that has no other.
 
 use std::collections::BTreeMap;
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -49,6 +51,24 @@ impl Dates {
         let mut dates = self.0.lock();
         dates.extend([Kind::Modified, Kind::Changed].map(|kind| ((inode, kind), (None, now))));
         dates.entry((inode, Kind::Created)).or_insert((None, now));
+    }
+
+    /// Records the times of a file that no program has looked at yet.
+    pub fn note_found(&self, file: &Metadata, now: Duration) {
+        let real = |seconds: i64, nanos: i64| Some(Duration::new(seconds as u64, nanos as u32));
+        let mut dates = self.0.lock();
+        for (kind, real) in [
+            (Kind::Modified, real(file.mtime(), file.mtime_nsec())),
+            (Kind::Changed, real(file.ctime(), file.ctime_nsec())),
+            (Kind::Created, None),
+        ] {
+            dates.entry(([file.dev(), file.ino()], kind)).or_insert((real, now));
+        }
+    }
+
+    /// Returns the last virtual time that was recorded.
+    pub fn known(&self, key: Key) -> Option<Duration> {
+        self.0.lock().get(&key).map(|(_, date)| *date)
     }
 
     /// Hides that we have changed a file, as a fault of its medium changes no time.

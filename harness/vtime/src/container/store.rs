@@ -11,8 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
-use super::dates::Dates;
+use super::dates::{Dates, Kind};
 use super::files;
 use super::numbers::Numbers;
 use crate::error::{Context, Error, Requirement};
@@ -49,6 +50,11 @@ impl Store {
             }
         };
         Ok(Store::on(file_system.clone()))
+    }
+
+    /// Returns the virtual date at which a program has last written the file with this device and inode, or created it.
+    pub fn date_of(&self, file: [u64; 2], is_creation: bool) -> Option<Duration> {
+        self.dates.known((file, if is_creation { Kind::Created } else { Kind::Modified }))
     }
 
     /// Creates a store on a file system that ends with it. Later forks of this process then still get one each, which

@@ -31,7 +31,8 @@ impl Disk {
         let shown = fs::read_link(link_to(&fd)).ok()?;
         let found = disks.filter_map(|disk| Some((disk, disk.locate(&shown)?)));
         let (disk, (_, path)) = found.max_by_key(|(_, (depth, _))| *depth)?;
-        if is_in_root && kind == FileType::RegularFile {
+        // A file that was created without a name is only in the upper layer, and shows the inode that it has there.
+        if is_in_root && kind == FileType::RegularFile && !is_linkable(&fd) {
             let upper = disk.path().join(&path);
             if !upper.exists() {
                 // The overlay copies a file of the machine to its upper layer when that is opened for writing.
@@ -74,6 +75,14 @@ impl Disk {
         }
     }
 
+    /// Returns the path on the disk of a file that a program has mapped for writing.
+    pub(crate) fn path_of_mapped(&self, inode: u64) -> Option<PathBuf> {
+        let state = &mut *self.state.lock();
+        // A search, even of no bytes, follows a rename.
+        state.search(&[(inode, 0..0)]).ok()?;
+        Some(state.mappings.get(&inode)?.path.clone())
+    }
+
     /// Returns the parts of its files that a process with these `maps` has at some addresses.
     pub(crate) fn mapped_at(&self, maps: &str, addresses: &Range<u64>) -> Vec<(u64, Range<u64>)> {
         let state = self.state.lock();
@@ -107,9 +116,7 @@ impl Opened<'_> {
 
     /// A file without a name cannot outlive its programs, unless it can still get one.
     pub fn has_content(&self) -> bool {
-        let is_linkable =
-            || rustix::fs::fcntl_getfl(&self.fd).is_ok_and(|it| it.contains(OFlags::TMPFILE));
-        !self.is_folder() && (self.status.st_nlink > 0 || is_linkable())
+        !self.is_folder() && (self.status.st_nlink > 0 || is_linkable(&self.fd))
     }
 
     /// The program's descriptor may not allow reading, and its position must stay.
@@ -120,6 +127,10 @@ impl Opened<'_> {
     fn is_folder(&self) -> bool {
         FileType::from_raw_mode(self.status.st_mode) == FileType::Directory
     }
+}
+
+fn is_linkable(fd: &OwnedFd) -> bool {
+    rustix::fs::fcntl_getfl(fd).is_ok_and(|it| it.contains(OFlags::TMPFILE))
 }
 
 fn link_to(fd: &OwnedFd) -> PathBuf {

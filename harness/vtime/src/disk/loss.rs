@@ -52,7 +52,7 @@ impl Loss {
     pub(super) fn paths_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let names = self.names.iter_mut().flat_map(|change| match change {
             Change::Create(path) | Change::Remove(path) => vec![path],
-            Change::Rename(from, to) => vec![from, to],
+            Change::Rename(from, to) | Change::Exchange(from, to) => vec![from, to],
         });
         self.lost.iter_mut().chain(&mut self.torn).chain(&mut self.zeroed).chain(names)
     }

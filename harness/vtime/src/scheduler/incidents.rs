@@ -1,12 +1,19 @@
 //! Notices the [`Incident`]s of a watched program.
 
+use std::time::Duration;
+
 use super::Scheduler;
 use crate::calls::Call;
 use crate::exit::Exit;
 use crate::incident::Incident;
+use crate::process::Breakpoint;
 
 /// The length of the instruction `int3`.
 const BREAKPOINT_SIZE: u64 = 1;
+/// The end of a Go program that has not recovered from a panic.
+const GO_PANIC: Exit = Exit::Status(2);
+/// How soon that must follow a fault to count as its result. Deferred calls run in between.
+const GO_PANIC_WINDOW: Duration = Duration::from_secs(1);
 
 impl Scheduler {
     pub fn take_incidents(&mut self) -> Vec<Incident> {
@@ -16,18 +23,55 @@ impl Scheduler {
         if self.settings.is_watched { incidents } else { Vec::new() }
     }
 
-    /// Handles a `SIGTRAP`. Returns whether the thread has reached the breakpoint for panics.
+    /// Handles a `SIGTRAP`. Returns whether the thread has reached a breakpoint for panics.
     pub(super) fn note_panic(&mut self, index: usize) -> bool {
         let tracee = self.threads[index].tracee();
         let mut registers = tracee.registers();
         registers.rip = registers.rip.wrapping_sub(BREAKPOINT_SIZE);
-        if !self.process(index).remove_breakpoint(registers.rip) {
+        let Some(breakpoint) = self.process(index).remove_breakpoint(registers.rip) else {
             return false;
-        }
+        };
         tracee.set_registers(registers);
-        self.incidents.push(Incident::Panic);
+        let (pid, tid) = (self.threads[index].pid, self.threads[index].task.tid);
+        let process = self.processes.get_mut(&pid).expect("a thread has a process");
+        match breakpoint {
+            // The hook has yet to print the message, and can wait before it does.
+            Breakpoint::BeforeHook => process.panicking = Some(tid),
+            Breakpoint::AfterHook => {
+                process.panicking = None;
+                self.incidents.push(Incident::Panic { is_in_main_thread: tid == pid });
+            }
+        }
         self.resume(index, 0);
         true
+    }
+
+    /// Notes the panic of a thread that ends within its hook, as it does if that calls `exit`.
+    pub(super) fn note_unfinished_panic(&mut self, index: usize) {
+        let thread = &self.threads[index];
+        if self.process(index).panicking == Some(thread.task.tid) {
+            let is_in_main_thread = thread.task.tid == thread.pid;
+            self.incidents.push(Incident::Panic { is_in_main_thread });
+        }
+    }
+
+    /// Notes a signal that a thread is about to handle. Go turns a fault into a panic, from which it can recover.
+    pub(super) fn note_fault(&mut self, index: usize, signal: i32) {
+        let thread = &self.threads[index];
+        if self.settings.is_watched
+            && Exit::Signal(signal).is_crash()
+            && let Some(process) = self.processes.get_mut(&thread.pid).filter(|it| it.is_go())
+            && thread.tracee().has_fault()
+        {
+            process.fault = Some((signal, self.clock.elapsed));
+        }
+    }
+
+    /// Returns the signal of such a fault, if it is the cause of an exit.
+    pub(super) fn fatal_fault(&self, index: usize, exit: Option<Exit>) -> Option<Exit> {
+        let (signal, at) = self.process(index).fault?;
+        (exit == Some(GO_PANIC) && self.clock.elapsed <= at + GO_PANIC_WINDOW)
+            .then_some(Exit::Signal(signal))
     }
 
     /// Notes the end of a thread, before it is removed.

@@ -14,8 +14,10 @@ use crate::clock::real_time;
 use crate::error::{Context, Error, Requirement};
 use crate::executions;
 use crate::exit::Exit;
+use crate::incident::Incident;
 use crate::kernel::{Notification, Reply, Stop, Tracee, await_stop};
 use crate::process::Process;
+use crate::rust::Panics;
 use crate::task::Task;
 
 /// The number of `prctl` on x86-64.
@@ -186,8 +188,8 @@ impl Scheduler {
         let result = process.attach(pid, &self.settings.patch, &words);
         process.random = self.streams.execute(&process.command(), self.turns);
         process.replace_counter();
-        if self.settings.is_watched {
-            process.break_at_panics();
+        if self.settings.is_watched && process.break_at_panics() == Some(Panics::Hidden) {
+            self.incidents.push(Incident::Stripped);
         }
         // The seed of Go's maps and of its `select`.
         if let Some(address) = process.auxiliary(libc::AT_RANDOM) {
@@ -205,6 +207,7 @@ impl Scheduler {
     /// Passes a signal on to the thread that is about to handle it.
     fn deliver(&mut self, index: usize, signal: i32) {
         self.check_limit_signal(index, signal);
+        self.note_fault(index, signal);
         let thread = &self.threads[index];
         if thread.pid == self.first
             && self.process(index).number == 1
@@ -227,6 +230,8 @@ impl Scheduler {
     }
 
     fn remove(&mut self, index: usize, exit: Option<Exit>) {
+        let exit = self.fatal_fault(index, exit).or(exit);
+        self.note_unfinished_panic(index);
         self.note_exit(index, exit);
         let Thread { task, pid, is_leaving, .. } = self.threads.remove(index);
         self.settings.shared.guests.lock().remove(&task.tid);

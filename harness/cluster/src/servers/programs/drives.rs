@@ -22,6 +22,7 @@ use super::names::Names;
 use super::program::Program;
 use super::start::Start;
 use super::{container, prepared};
+use crate::hosts::system::ProgramDates;
 use crate::hosts::unit::Unit;
 use crate::hosts::user_code::user_code;
 use crate::model::pod::Mount;
@@ -97,12 +98,17 @@ impl Programs {
         let drive = self.new_drive(&directory)?;
         drive.host.replace(unit.host.clone());
         drive.is_repaired.set(drive.is_repaired.get() || program.is_repaired);
-        if drive.contents.borrow_mut().insert(prepared::hash(content)) {
-            let date = Duration::from_nanos(world().wall().0 as u64) - world().now();
-            content.add_to(&drive.machine, date)?;
+        let is_new = drive.contents.borrow_mut().insert(prepared::hash(content));
+        let now = Duration::from_nanos(world().wall().0 as u64);
+        if is_new {
+            content.add_to(&drive.machine, now - world().now())?;
         }
         // The test's own files come last, so that they replace prepared ones.
-        self.drive(&directory)
+        self.drive(&directory)?;
+        if is_new {
+            unsimulated(|| drive.machine.disk.date_files(now));
+        }
+        Ok(drive)
     }
 
     fn new_drive(&self, directory: &Path) -> io::Result<Rc<Drive>> {
@@ -110,7 +116,12 @@ impl Programs {
             return Ok(drive.clone());
         }
         if self.store.get().is_none() {
-            _ = self.store.set(outside(container::new_store)?);
+            let store = outside(container::new_store)?;
+            let weak = Arc::downgrade(&store);
+            state::add(ProgramDates(Box::new(move |file, is_creation| {
+                weak.upgrade()?.date_of(file, is_creation)?.as_nanos().try_into().ok()
+            })));
+            _ = self.store.set(store);
         }
         let drive = Rc::new(Drive {
             machine: Machine::new(self.store.get().expect("it was just set"))?,
@@ -153,6 +164,8 @@ impl Programs {
         let stream = format!("power loss {} of disk {index} on {host}", world().boot(host));
         let mut rng = world().rng(&stream);
         for disk in drive.disks() {
+            // Linux also writes old changes back while the programs are idle.
+            disk.set_time(world().now());
             let random = DiskDamage::Random(rng.bits());
             let damage = match &config().schedule {
                 None => rng.chance(ZEROS_RATE).then_some(Damage::Zeros),

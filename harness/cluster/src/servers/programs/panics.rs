@@ -9,12 +9,14 @@ pub(super) struct Panic {
     location: Option<String>,
     lines: Vec<String>,
     is_complete: bool,
+    pub is_in_main_thread: bool,
 }
 
 impl Panic {
     pub fn read(&mut self, line: &str) {
         if self.location.is_none() {
             self.location = location(line).map(str::to_owned);
+            self.is_in_main_thread = line.starts_with("thread 'main'");
             return;
         }
         let is_end = ["note: ", "stack backtrace:"].iter().any(|start| line.starts_with(start));

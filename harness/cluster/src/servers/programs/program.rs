@@ -142,7 +142,7 @@ impl Program {
     /// Runs the program in the calling host, client or pod until it ends.
     ///
     /// # Errors
-    /// It has failed. The message has its last lines.
+    /// It has failed. The message has its last lines. A crash fails the test instead.
     pub async fn run(&self, env: &Env) -> Result {
         driver::run(self, env, driver::Purpose::Command).await.map(drop)
     }
@@ -150,7 +150,7 @@ impl Program {
     /// Like [`run`](Self::run), and returns its standard output and standard error together.
     ///
     /// # Errors
-    /// It has failed. The message has its last lines.
+    /// It has failed. The message has its last lines. A crash fails the test instead.
     pub async fn output(&self, env: &Env) -> Result<String> {
         let bytes = driver::run(self, env, driver::Purpose::Output).await?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())

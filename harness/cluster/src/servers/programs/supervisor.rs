@@ -42,6 +42,9 @@ pub(super) struct Supervisor<'a> {
     printed_panic: Panic,
     /// Whether it has panicked, perhaps with a hook of its own.
     has_panicked: bool,
+    has_main_thread_panicked: bool,
+    /// Whether it has run a Rust program whose panics show only in the output.
+    is_stripped: bool,
     has_orphans: bool,
 }
 
@@ -74,6 +77,8 @@ impl<'a> Supervisor<'a> {
             output: Vec::new(),
             printed_panic: Panic::default(),
             has_panicked: false,
+            has_main_thread_panicked: false,
+            is_stripped: false,
             has_orphans: false,
         }
     }
@@ -81,13 +86,15 @@ impl<'a> Supervisor<'a> {
     pub fn finish(mut self, exit: Exit) -> Result<Vec<u8>> {
         let name = &self.program.command.name;
         let ending = format!("{name} has ended with {exit}{}", self.printed());
-        let is_excused = self.has_panicked || self.disk_errors.have_occurred();
+        // With `panic = "abort"`, only a panic of the main thread stands for an unsuccessful exit.
+        let is_excused = self.has_main_thread_panicked || self.disk_errors.are_recent();
         let has_crashed = exit.is_crash() || (exit == Exit::Signal(libc::SIGABRT) && !is_excused);
-        if std::mem::take(&mut self.has_panicked) && (exit == Exit::Status(0) || !self.may_exit()) {
+        if std::mem::take(&mut self.has_panicked)
+            && (exit == Exit::Status(0) || has_crashed || !self.may_exit())
+        {
             self.report_panic();
-        }
-        if has_crashed && self.is_supervised() {
-            // Neither `restart_on_error` nor a request to stop excuses that.
+        } else if has_crashed {
+            // Neither `restart_on_error`, a request to stop nor a caller that retries excuses that.
             fail(format!("{}: {ending}", self.owner));
         }
         if self.stop.is_none() && !has_crashed {
@@ -102,7 +109,7 @@ impl<'a> Supervisor<'a> {
             ));
         }
         let was_serving = matches!(self.purpose, Purpose::Host(start) if start.borrow().is_ready);
-        if exit == Exit::Status(0) && !(was_serving && self.disk_errors.have_occurred()) {
+        if exit == Exit::Status(0) && !(was_serving && self.disk_errors.are_recent()) {
             return Ok(std::mem::take(&mut self.output));
         }
         Err(ending.into())
@@ -114,7 +121,7 @@ impl<'a> Supervisor<'a> {
 
     /// Returns whether the program would start again after an unsuccessful exit, such as that after `unwrap`.
     fn may_exit(&self) -> bool {
-        self.restarts_on_error || (self.is_supervised() && self.disk_errors.have_occurred())
+        self.restarts_on_error || (self.is_supervised() && self.disk_errors.are_recent())
     }
 
     fn printed(&self) -> String {
@@ -122,6 +129,14 @@ impl<'a> Supervisor<'a> {
             [] => String::new(),
             [line] => format!(", after printing: {line}"),
             lines => format!(", after printing:\n  {}", lines.join("\n  ")),
+        }
+    }
+
+    /// Only its output shows the panic of a stripped program. Any other one can just be quoting a panic.
+    fn infer_panic(&mut self) {
+        if self.is_stripped && self.printed_panic.has_begun() {
+            self.has_panicked = true;
+            self.has_main_thread_panicked |= self.printed_panic.is_in_main_thread;
         }
     }
 
@@ -166,9 +181,8 @@ impl Host for Supervisor<'_> {
             log_line(&line);
         }
         let line = ansi::strip(&line);
-        // Only its output shows the panic of a stripped program.
         self.printed_panic.read(&line);
-        self.has_panicked |= self.printed_panic.has_begun();
+        self.infer_panic();
         if line.trim().is_empty() {
             return;
         }
@@ -181,7 +195,14 @@ impl Host for Supervisor<'_> {
     fn notice(&mut self, incident: Incident) {
         let (owner, name) = (&self.owner, &self.program.command.name);
         match incident {
-            Incident::Panic => self.has_panicked = true,
+            Incident::Panic { is_in_main_thread } => {
+                self.has_panicked = true;
+                self.has_main_thread_panicked |= is_in_main_thread;
+            }
+            Incident::Stripped => {
+                self.is_stripped = true;
+                self.infer_panic();
+            }
             Incident::Crash { signal } => fail(format!(
                 "{owner}: a subprocess of {name} has ended with {}{}",
                 Exit::Signal(signal),

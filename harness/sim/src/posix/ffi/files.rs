@@ -15,7 +15,7 @@ use crate::posix::files::{
     announce_change, announce_write, discards_change, discards_removal, is_late_flush, path_of,
     sync, track,
 };
-use crate::posix::{FileCall, file_times, with_system};
+use crate::posix::{FileCall, FileRead, file_times, with_system};
 use crate::thread::chance;
 use crate::thread::role::{is_inside, unsimulated};
 
@@ -66,15 +66,11 @@ overrides! {
     }
 
     fn mkdir(path: Name, mode: c_uint) -> c_int {
-        change(path, |path| {
-            let result = mkdir::real(path, mode);
-            if result == 0 {
-                let path = absolute(AT_FDCWD, CStr::from_ptr(path));
-                FileId::at(&path).into_iter().for_each(file_times::note_creation);
-                note_new_names(&path);
-            }
-            result
-        })
+        make_directory(AT_FDCWD, path, mode)
+    }
+
+    fn mkdirat(directory: c_int, path: Name, mode: c_uint) -> c_int {
+        make_directory(directory, path, mode)
     }
 
     fn chmod(path: Name, mode: c_uint) -> c_int {
@@ -89,12 +85,12 @@ overrides! {
 
     fn linkat(source: c_int, from: Name, target: c_int, to: Name, flags: c_int) -> c_int {
         let from = locate(from)?;
-        change(to, |to| linkat::real(source, from.as_ptr(), target, to, flags))
+        make_link(target, to, |to| linkat::real(source, from.as_ptr(), target, to, flags))
     }
 
     fn symlink(from: Name, to: Name) -> c_int {
         let from = locate(from)?;
-        change(to, |to| symlink::real(from.as_ptr(), to))
+        make_link(AT_FDCWD, to, |to| symlink::real(from.as_ptr(), to))
     }
 
     fn unlink(path: Name) -> c_int {
@@ -110,19 +106,20 @@ overrides! {
     }
 
     fn statx(directory: c_int, path: Name, flags: c_int, mask: c_uint, to: *mut c_void) -> c_int {
-        let result = statx::real(directory, locate_read(directory, path)?.as_ptr(), flags, mask, to);
+        let path = locate_read(directory, path, FileRead::Status)?;
+        let result = statx::real(directory, path.as_ptr(), flags, mask, to);
         (result == 0).then(|| revise_statx(&mut *to.cast()));
         Some(result)
     }
 
     fn opendir(path: Name) -> *mut c_void {
         let path = locate(path)?;
-        with_system(|system| system.on_file_read(&absolute(AT_FDCWD, &path), true));
+        with_system(|system| system.on_file_read(&absolute(AT_FDCWD, &path), FileRead::Listing));
         Some(opendir::real(path.as_ptr()))
     }
 
     fn readlink(path: Name, to: *mut c_char, room: usize) -> isize {
-        Some(readlink::real(locate(path)?.as_ptr(), to, room))
+        Some(readlink::real(locate_read(AT_FDCWD, path, FileRead::Content)?.as_ptr(), to, room))
     }
 
     fn realpath(path: Name, to: *mut c_char) -> *mut c_char {
@@ -147,10 +144,14 @@ pub(super) unsafe fn locate<'a>(path: Name) -> Option<Cow<'a, CStr>> {
 }
 
 /// Like [`locate`], for a call that reads the file or asks about it.
-pub(super) unsafe fn locate_read<'a>(directory: c_int, path: Name) -> Option<Cow<'a, CStr>> {
+pub(super) unsafe fn locate_read<'a>(
+    directory: c_int,
+    path: Name,
+    read: FileRead,
+) -> Option<Cow<'a, CStr>> {
     let path = locate(path)?;
     if !path.is_empty() {
-        with_system(|system| system.on_file_read(&absolute(directory, &path), false));
+        with_system(|system| system.on_file_read(&absolute(directory, &path), read));
     }
     Some(path)
 }
@@ -184,7 +185,8 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
         chance::note();
     }
     let is_read = flags & O_ACCMODE != libc::O_WRONLY && flags & O_TRUNC == 0;
-    let path = if is_read { locate_read(directory, path) } else { locate(path) }?;
+    let path =
+        if is_read { locate_read(directory, path, FileRead::Content) } else { locate(path) }?;
     let changed = (flags & (O_CREAT | O_TRUNC) != 0).then(|| absolute(directory, &path));
     changed.as_ref().inspect(|path| announce_change(FileCall::Create, path));
     let created = changed.filter(|path| FileId::at(path).is_none());
@@ -208,6 +210,36 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
 pub(super) unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
     let path = locate(path)?;
     Some(if discards_change() { 0 } else { real(path.as_ptr()) })
+}
+
+unsafe fn make_directory(directory: c_int, path: Name, mode: c_uint) -> Option<c_int> {
+    change(path, |path| {
+        let whole = absolute(directory, CStr::from_ptr(path));
+        let result = mkdirat::real(directory, path, mode);
+        let (is_new, error) = (result == 0, *libc::__errno_location());
+        if is_new {
+            FileId::at(&whole).into_iter().for_each(file_times::note_creation);
+            note_new_names(&whole);
+        }
+        with_system(|it| it.on_file_change(FileCall::MakeDirectory { is_new }, &whole, false));
+        *libc::__errno_location() = error;
+        result
+    })
+}
+
+pub(super) unsafe fn make_link(
+    directory: c_int,
+    path: Name,
+    real: impl FnOnce(Name) -> c_int,
+) -> Option<c_int> {
+    change(path, |path| {
+        let result = real(path);
+        if result == 0 {
+            let whole = absolute(directory, CStr::from_ptr(path));
+            with_system(|system| system.on_file_change(FileCall::Create, &whole, false));
+        }
+        result
+    })
 }
 
 unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {

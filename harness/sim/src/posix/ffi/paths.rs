@@ -5,23 +5,25 @@ use std::sync::Once;
 
 use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, O_CREAT, O_TRUNC, O_WRONLY};
 
-use super::files::{Name, absolute, change, locate, locate_read};
+use super::files::{Name, absolute, change, locate, locate_read, make_link};
 use super::last_error;
 use super::stamps::revise_stat;
 use crate::posix::files::discards_change;
-use crate::posix::{FileCall, with_system};
+use crate::posix::{FileCall, FileRead, with_system};
 
 overrides! {
     fn access(path: Name, mode: c_int) -> c_int {
-        Some(access::real(locate_read(AT_FDCWD, path)?.as_ptr(), mode))
+        Some(access::real(locate_read(AT_FDCWD, path, FileRead::Status)?.as_ptr(), mode))
     }
 
     fn faccessat(directory: c_int, path: Name, mode: c_int, flags: c_int) -> c_int {
-        Some(faccessat::real(directory, locate_read(directory, path)?.as_ptr(), mode, flags))
+        let path = locate_read(directory, path, FileRead::Status)?;
+        Some(faccessat::real(directory, path.as_ptr(), mode, flags))
     }
 
     fn readlinkat(directory: c_int, path: Name, to: usize, room: usize) -> isize {
-        Some(readlinkat::real(directory, locate(path)?.as_ptr(), to, room))
+        let path = locate_read(directory, path, FileRead::Content)?;
+        Some(readlinkat::real(directory, path.as_ptr(), to, room))
     }
 
     fn statfs(path: Name, to: usize) -> c_int {
@@ -60,7 +62,7 @@ stat_functions! {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn fstatat(directory: c_int, path: Name, to: *mut c_void, flags: c_int) -> c_int {
-    let located = locate_read(directory, path);
+    let located = locate_read(directory, path, FileRead::Status);
     let path = located.as_deref().map_or(path, CStr::as_ptr);
     let [directory, flags] = [directory, flags].map(c_long::from);
     let result = libc::syscall(libc::SYS_newfstatat, directory, path, to, flags) as c_int;
@@ -101,17 +103,13 @@ overrides! {
         change(path, |path| truncate::real(path, length))
     }
 
-    fn mkdirat(directory: c_int, path: Name, mode: c_uint) -> c_int {
-        change(path, |path| mkdirat::real(directory, path, mode))
-    }
-
     fn utimensat(directory: c_int, path: Name, times: usize, flags: c_int) -> c_int {
         change(path, |path| utimensat::real(directory, path, times, flags))
     }
 
     fn link(from: Name, to: Name) -> c_int {
         let from = locate(from)?;
-        change(to, |to| link::real(from.as_ptr(), to))
+        make_link(AT_FDCWD, to, |to| link::real(from.as_ptr(), to))
     }
 
     fn renameat(source: c_int, from: Name, target: c_int, to: Name) -> c_int {
@@ -178,7 +176,8 @@ unsafe fn fill_template<T>(
 unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
     let has_any =
         |letters: &[u8]| CStr::from_ptr(mode).to_bytes().iter().any(|it| letters.contains(it));
-    let path = if has_any(b"r") { locate_read(AT_FDCWD, path) } else { locate(path) }?;
+    let path =
+        if has_any(b"r") { locate_read(AT_FDCWD, path, FileRead::Content) } else { locate(path) }?;
     let is_discarded = has_any(b"wa+") && discards_change();
     if has_any(b"wa+") && !is_discarded {
         // The stream's own writes bypass our functions.
