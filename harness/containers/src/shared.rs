@@ -64,7 +64,7 @@ impl Shared {
     }
 }
 
-/// Returns the warning for a [doubt](Host::doubt).
+/// Returns the warning for a doubt about whether a run repeats.
 pub fn not_exact(reason: &str) -> String {
     format!("a program {reason}, and two runs can differ")
 }
