@@ -9,6 +9,8 @@ use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::whole_millis;
+use crate::search::shared::pins::Anchor;
+use crate::search::shared::trace::Start;
 
 pub(super) struct Failing {
     pub schedule: Schedule,
@@ -61,6 +63,18 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     }
     all.push(Schedule { seed: task.baseline.seed, ..schedule.clone() });
     for index in 0..count {
+        // A pin at a request survives more changes than one at the files of a database.
+        if let Some(Some(Start {
+            anchor: Some(Anchor::File { .. }),
+            last_transfer: Some(moment),
+            ..
+        })) = trial.trace.starts.get(index)
+            && schedule.faults[index].action.traits().stops_programs
+        {
+            let mut earlier = schedule.clone();
+            earlier.faults[index].moment = moment.clone();
+            all.push(earlier);
+        }
         for duration in
             task.durations.rounds().take_while(|it| *it < schedule.faults[index].duration)
         {

@@ -1,12 +1,14 @@
 //! Names and counts the calls of victims, as a schedule refers to them.
 
+use std::collections::BTreeMap;
+
 use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Message, Operation};
 
 use crate::hosts::units::units;
 use crate::model::message::{Decoded, head, words};
 use crate::model::naming::TEST_HOST;
-use crate::model::schedule::Call;
+use crate::model::schedule::{Call, Moment};
 use crate::search::shared::counter::Counter;
 use crate::search::shared::points::Content;
 use crate::state::conversations::Transfer;
@@ -30,11 +32,25 @@ struct Series {
 }
 
 #[derive(Default)]
-pub(super) struct Calls(Counter<Series>);
+pub(super) struct Calls {
+    counts: Counter<Series>,
+    /// The latest read or write of each victim.
+    last_transfers: BTreeMap<String, Moment>,
+}
 
 impl Calls {
     pub fn count<'a>(&mut self, victim: &str, transfer: Option<&'a Transfer>) -> Observed<'a> {
-        self.count_as(victim, transfer.map_or(Call::Lookup, |it| call_of(&it.event)), transfer)
+        let call = transfer.map_or(Call::Lookup, |it| call_of(&it.event));
+        let observed = self.count_as(victim, call, transfer);
+        if observed.message().is_some() {
+            let moment = Moment::Call(observed.nth, observed.call.clone());
+            self.last_transfers.insert(victim.to_owned(), moment);
+        }
+        observed
+    }
+
+    pub fn last_transfer(&self, victim: &str) -> Option<Moment> {
+        self.last_transfers.get(victim).cloned()
     }
 
     /// Counts another process's write to the victim.
@@ -50,7 +66,7 @@ impl Calls {
     ) -> Observed<'a> {
         let series = Series { victim: victim.to_owned(), call: counted_as(&call).clone() };
         let file = transfer.and_then(|it| Some(directory().shorten(it.event.file.as_ref()?)));
-        Observed { nth: self.0.next(series) + 1, call, file, transfer }
+        Observed { nth: self.counts.next(series) + 1, call, file, transfer }
     }
 }
 

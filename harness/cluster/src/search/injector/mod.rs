@@ -235,8 +235,13 @@ impl Injector {
             return;
         }
         let allowances = allowing.iter().filter_map(|it| it.allowance(fault.action)).collect();
-        let start =
-            Start { at: self.now(), allowances, has_effect: false, anchor: scheduled.anchor() };
+        let start = Start {
+            at: self.now(),
+            allowances,
+            has_effect: false,
+            anchor: scheduled.anchor(),
+            last_transfer: self.calls.borrow().last_transfer(&fault.victim),
+        };
         let peer = fault.peer.as_ref().map(Target::from);
         scheduled.start(*window, start, || victim.clone().inject(Injection { peer, ..injection }));
         if self.records_points && self.faults.len() == 1 {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::pins::Anchor;
 use super::points::Point;
 use crate::model::outcome::Transcript;
-use crate::model::schedule::Schedule;
+use crate::model::schedule::{Moment, Schedule};
 
 /// Everything that remains of a run.
 pub(crate) struct Execution<T> {
@@ -36,6 +36,8 @@ pub(crate) struct Start {
     pub has_effect: bool,
     /// The message at which it started.
     pub anchor: Option<Anchor>,
+    /// Its victim's latest read or write.
+    pub last_transfer: Option<Moment>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
