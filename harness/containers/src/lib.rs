@@ -8,7 +8,6 @@
 //! Each of these modules imports only later ones: `runtime`, `engine`, `container`, `exec`, `program`, `pod`, `shared`.
 
 mod archive;
-mod assertions;
 mod container;
 pub mod control_plane;
 mod engine;
@@ -23,8 +22,8 @@ mod signal;
 mod users;
 mod volumes;
 
-pub use assertions::{Assertion, Assertions, Failure};
 pub use container::{Container, Notice};
+pub use harness_histories::assertions::Assertions;
 pub use image::{Image, Selector};
 pub use mini_apiserver::cluster::api_certificate;
 pub use runtime::Runtime;

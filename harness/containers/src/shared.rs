@@ -9,7 +9,7 @@ use harness_sim::World;
 use harness_vtime::{Network, Store};
 use mini_apiserver::kubelet::engine::Files;
 
-use crate::assertions::Assertions;
+use crate::Assertions;
 use crate::image::{Image, Selector};
 use crate::volumes;
 

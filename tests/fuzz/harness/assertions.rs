@@ -3,7 +3,7 @@
 #![no_main]
 
 #[allow(dead_code, reason = "the target needs only the sentences")]
-#[path = "../../../harness/containers/src/assertions.rs"]
+#[path = "../../../harness/histories/src/assertions.rs"]
 mod assertions;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

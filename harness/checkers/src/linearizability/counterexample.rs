@@ -3,11 +3,12 @@
 //! Every prefix of a linearizable history is linearizable, so a bisection with one search per step
 //! finds it.
 
+use harness_histories::search::SearchOutcome;
+
 use super::Counterexample;
 use super::evidence;
 use super::history::{Operation, Outcome};
-use super::search::{SearchOutcome, search};
-use super::timeline::Timeline;
+use super::specification::search;
 
 /// Returns the counterexample of a part of a history that has no order. A prefix that exceeds the
 /// budget counts as linearizable, so the counterexample can be longer than necessary.
@@ -19,9 +20,8 @@ pub(super) fn shortest_counterexample(part: &[&Operation], budget: u64) -> Count
     while explained + 1 < impossible {
         let middle = explained + (impossible - explained) / 2;
         let prefix = until(part, ends[middle - 1]);
-        let timeline = Timeline::new(&prefix.iter().collect::<Vec<_>>());
-        match search(&timeline, &mut left) {
-            SearchOutcome::NoOrder => impossible = middle,
+        match search(&Vec::from_iter(&prefix), &mut left) {
+            SearchOutcome::NoOrder { .. } => impossible = middle,
             SearchOutcome::Order | SearchOutcome::OutOfBudget => explained = middle,
         }
     }

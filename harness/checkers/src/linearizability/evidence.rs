@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use harness_histories::search::SearchOutcome;
 
 use super::history::{Operation, Outcome};
 use super::kv::{Answer, Compare, Keys, Reply, Request, Step};
-use super::search::{SearchOutcome, search};
-use super::timeline::Timeline;
+use super::specification::search;
 
 /// The number of passes over the history that shrinking may take, in addition to the search budget.
 const PASSES: u64 = 200;
@@ -114,8 +114,8 @@ impl<'h> Shrinker<'h> {
             }
         }
         let operations = Vec::from_iter(candidate.values().map(|(_, it)| it));
-        let outcome = search(&Timeline::new(&operations), &mut self.budget);
-        matches!(outcome, SearchOutcome::NoOrder).then(|| candidate.into_keys().collect())
+        let outcome = search(&operations, &mut self.budget);
+        matches!(outcome, SearchOutcome::NoOrder { .. }).then(|| candidate.into_keys().collect())
     }
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::Rng;
 
-use super::history::{Moment, Operation, Outcome};
 use super::kv::{Answer, Compare, Keys, Reply, Request, State, Step};
+use super::{Moment, Operation, Outcome};
 
 /// The parameters of a generated history.
 #[derive(Clone, Copy, Debug)]

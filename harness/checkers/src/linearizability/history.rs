@@ -1,19 +1,10 @@
 //! Operations of clients: the call, and an outcome that can be unknown.
 
 use std::fmt;
-use std::time::Duration;
+
+use harness_histories::timeline::Moment;
 
 use super::kv::{Answer, Request};
-
-/// A point in a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment {
-    /// The position in the order of all calls and answers. It is unique, unlike the time: two
-    /// events can happen at the same clock reading.
-    pub order: u64,
-    /// The time, for the text of a violation.
-    pub at: Duration,
-}
 
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq)]

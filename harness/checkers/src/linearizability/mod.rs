@@ -14,19 +14,16 @@ pub mod generate;
 mod history;
 pub mod kv;
 mod partition;
-mod search;
-mod states;
+mod specification;
 #[cfg(test)]
 mod tests;
-mod timeline;
 mod write_index;
 
 use std::fmt;
 
-pub use history::{Moment, Operation, Outcome};
-
-use search::SearchOutcome;
-use timeline::Timeline;
+use harness_histories::search::SearchOutcome;
+pub use harness_histories::timeline::Moment;
+pub use history::{Operation, Outcome};
 
 /// The name in [`crate::Violation::checker`].
 pub const NAME: &str = "linearizability";
@@ -72,11 +69,10 @@ pub fn check(operations: &[Operation], budget: u64) -> Report {
     let mut unknown = false;
     let mut first: Option<Box<Counterexample>> = None;
     for part in partition::partition(operations) {
-        let timeline = Timeline::new(&part);
-        match search::search(&timeline, &mut left) {
+        match specification::search(&part, &mut left) {
             SearchOutcome::Order => {}
             SearchOutcome::OutOfBudget => unknown = true,
-            SearchOutcome::NoOrder => {
+            SearchOutcome::NoOrder { .. } => {
                 let found = counterexample::shortest_counterexample(&part, budget);
                 let is_earlier = |other: &Counterexample| {
                     found.operation.returned() < other.operation.returned()

@@ -7,18 +7,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use harness_histories::timeline::OperationRef;
 
 use super::history::Operation;
 use super::kv::{Compare, Reply, Request, Step};
-
-/// An operation by its index in a [`Timeline`].
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum OperationRef {
-    /// Index in [`Timeline::known`].
-    Known(u32),
-    /// Index among the writes of unknown outcome, in the order of their calls.
-    Unknown(u32),
-}
 
 /// The index of a part of a history.
 #[derive(Default)]

@@ -1,38 +1,98 @@
-//! Searches for an order of one part of a history.
+//! Searches for a linearizable order of a history.
 //!
 //! Wing and Gong ("Testing and verifying concurrent objects", 1993) try one order after the other.
 //! Lowe ("Testing for linearizability", 2017) stores the visited configurations (what has taken
 //! effect, and the state) and lets an operation take effect only when the next answer needs it.
-//! [`Search`] adds rules that discard equivalent orders: writes of unknown outcome stay open for
+//! `Search` adds rules that discard equivalent orders: writes of unknown outcome stay open for
 //! ever, and without the rules each of them can double the number of configurations.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bytes::Bytes;
-
-use super::states::States;
-use super::timeline::Timeline;
-use super::write_index::OperationRef;
+use crate::timeline::{Levels, OperationRef};
 
 /// The result of a search.
-pub(super) enum SearchOutcome {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchOutcome {
     /// An order explains every answer.
     Order,
     /// No order does.
-    NoOrder,
+    NoOrder {
+        /// The answer at which the longest order that was tried has ended.
+        level: usize,
+    },
     /// The budget is used up.
     OutOfBudget,
 }
 
-/// Searches for an order. Each operation that is considered in a configuration costs one of
-/// `budget`.
-pub(super) fn search(timeline: &Timeline<'_>, budget: &mut u64) -> SearchOutcome {
-    Search::new(timeline).run(budget)
+/// What the operations of a history do, one at a time. States are numbers, and the initial one is 0.
+///
+/// The methods with a default only make the search faster.
+pub trait Specification {
+    /// Returns the state after an operation, or `None` if it cannot give its answer in `state`.
+    fn after(&mut self, state: u32, operation: OperationRef) -> Option<u32>;
+
+    /// Returns an earlier operation of unknown outcome with the same request.
+    fn twin(&self, unknown: u32) -> Option<u32>;
+
+    /// Returns how many answers the search takes back before it tries one more operation of unknown
+    /// outcome in a row. With 0, it searches depth first.
+    fn guess_cost(&self) -> usize;
+
+    /// Whether an operation with an answer has no effect in any state.
+    fn is_pure(&self, _known: u32) -> bool {
+        false
+    }
+
+    /// Whether `by` can hide several operations like `hidden` at once if it can hide each of them.
+    fn can_hide(&self, _hidden: OperationRef, _by: OperationRef) -> bool {
+        false
+    }
+
+    /// Returns the only open operations for whose sake `operation` can take effect early, or `None`
+    /// if it has to be tried anyway.
+    fn dependents(
+        &self,
+        _operation: OperationRef,
+        _open: &[OperationRef],
+    ) -> Option<Vec<OperationRef>> {
+        None
+    }
+
+    /// Whether the answers from `level` on may still be possible after a transition.
+    fn keeps(
+        &self,
+        _transition: Transition,
+        _level: usize,
+        _is_done: &dyn Fn(OperationRef) -> bool,
+    ) -> bool {
+        true
+    }
+
+    /// Returns how far a state is from one that explains an answer.
+    fn distance(&self, _state: u32, _level: usize) -> usize {
+        0
+    }
+
+    /// Whether an answer after `level` contains what an operation writes.
+    fn is_read_after(&self, _operation: OperationRef, _level: usize) -> bool {
+        false
+    }
 }
 
-/// A set of open operations, by their bits in [`Timeline::slots`].
+/// Searches for an order. Each operation that is considered in a configuration costs one of
+/// `budget`.
+pub fn search(
+    levels: &Levels,
+    specification: &mut dyn Specification,
+    budget: &mut u64,
+) -> SearchOutcome {
+    let entered = vec![BTreeMap::new(); levels.open.len()];
+    Search { levels, specification, entered, frames: BTreeMap::new(), reached: 0 }.run(budget)
+}
+
+/// A set of open operations, by their bits in [`Levels::slots`].
 type Set = Vec<u64>;
 
 /// The operations of unknown outcome that have taken effect, sorted.
@@ -52,14 +112,19 @@ struct Configuration {
     /// The open operations that can have taken effect right before an overwriting write.
     hidden: Set,
     used: Used,
+    /// How many of those were used at this level, without explaining its answer yet.
+    guesses: usize,
 }
 
 /// An operation that takes effect, with the states before and after it.
 #[derive(Clone, Copy)]
-struct Transition {
-    operation: OperationRef,
-    before: u32,
-    after: u32,
+pub struct Transition {
+    /// The operation.
+    pub operation: OperationRef,
+    /// The state before it.
+    pub before: u32,
+    /// The state after it.
+    pub after: u32,
 }
 
 /// A configuration whose transitions are being tried.
@@ -80,75 +145,82 @@ struct Frame {
 ///   answer is due, it can stay there instead of taking effect now.
 /// * An operation of unknown outcome need not take effect. So a configuration covers every other
 ///   that has used more of them and is equal otherwise.
-/// * A pair that a later answer needs is not overwritten if no open operation can write it again.
-/// * Values that no answer distinguishes are equal, and of two equal requests of unknown outcome
-///   the earlier one is used first.
+/// * Of two equal requests of unknown outcome, the earlier one is used first.
 struct Search<'a> {
-    timeline: &'a Timeline<'a>,
-    states: States<'a>,
+    levels: &'a Levels,
+    specification: &'a mut dyn Specification,
     /// The visited configurations by level. Covered ones are removed.
     entered: Vec<BTreeMap<(u32, Set), Vec<Coverage>>>,
-    stack: Vec<Frame>,
+    /// Stacks by their promise: their level, less the cost of their guesses. Otherwise one wrong order would make
+    /// the search try every subset of the operations of unknown outcome before it takes that order back.
+    frames: BTreeMap<isize, Vec<Frame>>,
+    /// The highest level so far.
+    reached: usize,
 }
 
-impl<'a> Search<'a> {
-    fn new(timeline: &'a Timeline<'a>) -> Self {
-        let entered = vec![BTreeMap::new(); timeline.known.len()];
-        Search { timeline, states: States::new(timeline), entered, stack: Vec::new() }
-    }
-
+impl Search<'_> {
     fn run(mut self, budget: &mut u64) -> SearchOutcome {
-        let nothing = vec![0; self.timeline.width.div_ceil(64)];
-        let (done, hidden) = (nothing.clone(), nothing);
-        let begin = Configuration { level: 0, state: 0, done, hidden, used: Rc::from([]) };
-        if self.enter(begin, None) {
+        let nothing = vec![0; self.levels.width.div_ceil(64)];
+        let (done, hidden, used) = (nothing.clone(), nothing, Rc::from([]));
+        if self.enter(Configuration { level: 0, state: 0, done, hidden, used, guesses: 0 }, None) {
             return SearchOutcome::Order;
         }
-        while let Some(frame) = self.stack.last_mut() {
+        while let Some(mut stack) = self.frames.last_entry() {
+            let Some(mut frame) = stack.get_mut().pop() else {
+                stack.remove();
+                continue;
+            };
             if *budget == 0 {
                 return SearchOutcome::OutOfBudget;
             }
-            let Some(transitions) = &mut frame.transitions else {
-                let (configuration, pending) = (frame.configuration.clone(), frame.pending);
-                let transitions = self.transitions(&configuration, pending, budget);
-                self.stack.last_mut().expect("a frame").transitions = Some(transitions);
-                continue;
-            };
-            let Some(transition) = transitions.pop() else {
-                self.stack.pop();
-                continue;
-            };
-            let next = frame.configuration.clone();
-            let due = transition.operation == OperationRef::Known(next.level as u32);
-            let next = self.follow(next, transition);
+            let Frame { configuration, pending, transitions } = &mut frame;
+            let transitions = transitions
+                .get_or_insert_with(|| self.transitions(configuration, *pending, budget));
+            let Some(transition) = transitions.pop() else { continue };
+            let due = transition.operation == OperationRef::Known(configuration.level as u32);
+            let next = self.follow(configuration.clone(), transition);
+            self.push(frame);
             if self.enter(next, (!due).then_some(transition)) {
                 return SearchOutcome::Order;
             }
         }
-        SearchOutcome::NoOrder
+        SearchOutcome::NoOrder { level: self.reached }
+    }
+
+    fn push(&mut self, frame: Frame) {
+        let Configuration { level, guesses, .. } = frame.configuration;
+        let promise = level as isize - (guesses * self.specification.guess_cost()) as isize;
+        self.frames.entry(promise).or_default().push(frame);
     }
 
     /// Returns the configuration after a transition.
     fn follow(&mut self, mut next: Configuration, transition: Transition) -> Configuration {
-        for open in &self.timeline.open[next.level] {
+        for open in &self.levels.open[next.level] {
             let other = OperationRef::Known(*open);
-            let slot = self.timeline.slots[*open as usize];
+            let slot = self.levels.slots[*open as usize];
             let open = !has(&next.done, slot) && !has(&next.hidden, slot);
-            if other != transition.operation && open && self.can_hide(other, transition.operation) {
-                let between = self.states.after(transition.before, other);
+            if other != transition.operation
+                && open
+                && self.specification.can_hide(other, transition.operation)
+            {
+                let between = self.specification.after(transition.before, other);
                 let after =
-                    between.and_then(|state| self.states.after(state, transition.operation));
+                    between.and_then(|state| self.specification.after(state, transition.operation));
                 set(&mut next.hidden, slot, after == Some(transition.after));
             }
         }
         next.state = transition.after;
         match transition.operation {
-            OperationRef::Known(n) => set(&mut next.done, self.timeline.slots[n as usize], true),
+            OperationRef::Known(n) => set(&mut next.done, self.levels.slots[n as usize], true),
             OperationRef::Unknown(n) => {
                 let place = next.used.partition_point(|used| *used < n);
                 let mut used = next.used.to_vec();
                 used.insert(place, n);
                 next.used = used.into();
+                let due = OperationRef::Known(next.level as u32);
+                let mut explains = |state| self.specification.after(state, due).is_some();
+                let has_helped = explains(transition.after) && !explains(transition.before);
+                next.guesses = if has_helped { 0 } else { next.guesses + 1 };
             }
         }
         next
@@ -157,29 +229,31 @@ impl<'a> Search<'a> {
     /// Executes operations without effect, passes every answer that is explained, and pushes the
     /// configuration unless a visited one covers it. Returns `true` at the end of the history.
     fn enter(&mut self, mut configuration: Configuration, mut pending: Option<Transition>) -> bool {
-        let timeline = self.timeline;
+        let levels = self.levels;
         loop {
-            let Configuration { level, state, done, hidden, .. } = &mut configuration;
-            let Some(open) = timeline.open.get(*level) else { return true };
+            let Configuration { level, state, done, hidden, guesses, .. } = &mut configuration;
+            let Some(open) = levels.open.get(*level) else { return true };
             for n in open {
-                let slot = timeline.slots[*n as usize];
+                let slot = levels.slots[*n as usize];
                 if !has(done, slot)
-                    && timeline.pure[*n as usize]
-                    && self.states.after(*state, OperationRef::Known(*n)).is_some()
+                    && self.specification.is_pure(*n)
+                    && self.specification.after(*state, OperationRef::Known(*n)).is_some()
                 {
                     set(done, slot, true);
                     pending = None;
                 }
             }
-            let slot = timeline.slots[*level];
+            let slot = levels.slots[*level];
             if !has(done, slot) {
                 break;
             }
             set(done, slot, false);
             set(hidden, slot, false);
             *level += 1;
+            *guesses = 0;
         }
-        let Configuration { level, state, done, hidden, used } = &configuration;
+        let Configuration { level, state, done, hidden, used, .. } = &configuration;
+        self.reached = self.reached.max(*level);
         let best = self.entered[*level].entry((*state, done.clone())).or_default();
         let covers = |a: &Coverage, b: (&Set, &Used)| {
             b.0.iter().zip(&a.0).all(|(b, a)| b & !a == 0) && is_subset(&a.1, b.1)
@@ -193,7 +267,7 @@ impl<'a> Search<'a> {
             best.retain(|known| !covers(&new, (&known.0, &known.1)));
             best.push(new);
         }
-        self.stack.push(Frame { configuration, pending, transitions: None });
+        self.push(Frame { configuration, pending, transitions: None });
         false
     }
 
@@ -207,7 +281,6 @@ impl<'a> Search<'a> {
         budget: &mut u64,
     ) -> Vec<Transition> {
         let answer = OperationRef::Known(from.level as u32);
-        let due = self.timeline.known[from.level];
         let open = self.open(from);
         *budget = budget.saturating_sub(open.len() as u64);
         let mut others: Vec<(usize, bool, Transition)> = Vec::new();
@@ -218,9 +291,8 @@ impl<'a> Search<'a> {
             if !sensible || !self.keeps(from, transition) {
                 continue;
             }
-            let state = self.states.get(transition.after);
-            let distance = due.answer().map_or(0, |answer| due.request.distance(state, answer));
-            let later = self.timeline.is_read_after(operation, from.level);
+            let distance = self.specification.distance(transition.after, from.level);
+            let later = self.specification.is_read_after(operation, from.level);
             others.push((distance, later, transition));
         }
         others.sort_by_key(|(distance, later, transition)| {
@@ -230,14 +302,14 @@ impl<'a> Search<'a> {
             others.into_iter().map(|(_, _, transition)| transition).collect();
         let now = self.transition(from.state, answer);
         let now = now.filter(|transition| self.is_needed(pending, *transition, true));
-        let hidden = has(&from.hidden, self.timeline.slots[from.level]) && pending.is_none();
+        let hidden = has(&from.hidden, self.levels.slots[from.level]) && pending.is_none();
         let hidden = hidden.then_some(Transition {
             operation: answer,
             before: from.state,
             after: from.state,
         });
         // If a later answer needs the write, try first to execute it now.
-        let is_read = self.timeline.is_read_after(answer, from.level);
+        let is_read = self.specification.is_read_after(answer, from.level);
         let two = if is_read { [hidden, now] } else { [now, hidden] };
         transitions
             .extend(two.into_iter().flatten().filter(|transition| self.keeps(from, *transition)));
@@ -246,25 +318,24 @@ impl<'a> Search<'a> {
 
     /// Returns the operations that can take effect now in some state.
     fn open(&self, from: &Configuration) -> Vec<OperationRef> {
-        let timeline = self.timeline;
-        let known = timeline.open[from.level].iter().copied();
-        let known = known.filter(|n| !has(&from.done, timeline.slots[*n as usize]));
-        let unknown = 0..timeline.begun[from.level] as u32;
+        let levels = self.levels;
+        let known = levels.open[from.level].iter().copied();
+        let known = known.filter(|n| !has(&from.done, levels.slots[*n as usize]));
+        let unknown = 0..levels.begun[from.level] as u32;
         // Of two equal requests, the earlier one can take effect wherever the later one can.
         let unused = |n: &u32| from.used.binary_search(n).is_err();
-        let unknown = unknown.filter(unused).filter(|n| {
-            let twin = timeline.twins[*n as usize];
-            twin.is_none_or(|twin| !unused(&twin))
-        });
+        let unknown = unknown
+            .filter(unused)
+            .filter(|n| self.specification.twin(*n).is_none_or(|twin| !unused(&twin)));
         known.map(OperationRef::Known).chain(unknown.map(OperationRef::Unknown)).collect()
     }
 
     /// Returns the transition of an operation in a state, if it is possible and changes something.
     fn transition(&mut self, before: u32, operation: OperationRef) -> Option<Transition> {
-        if matches!(operation, OperationRef::Known(n) if self.timeline.pure[n as usize]) {
+        if self.is_pure(operation) {
             return None;
         }
-        let after = self.states.after(before, operation)?;
+        let after = self.specification.after(before, operation)?;
         let nothing = matches!(operation, OperationRef::Unknown(_)) && after == before;
         (!nothing).then_some(Transition { operation, before, after })
     }
@@ -278,26 +349,17 @@ impl<'a> Search<'a> {
         due: bool,
     ) -> bool {
         let Some(pending) = pending else { return true };
-        let Some(without) = self.states.after(pending.before, transition.operation) else {
+        let Some(without) = self.specification.after(pending.before, transition.operation) else {
             return true;
         };
         let unknown = matches!(pending.operation, OperationRef::Unknown(_));
         if without == transition.after
-            && (unknown || self.can_hide(pending.operation, transition.operation))
+            && (unknown || self.specification.can_hide(pending.operation, transition.operation))
         {
             return false;
         }
-        let either = self.states.after(without, pending.operation) == Some(transition.after);
+        let either = self.specification.after(without, pending.operation) == Some(transition.after);
         !either || (!due && pending.operation < transition.operation)
-    }
-
-    /// Whether `by` can hide several operations like `hidden` at once if it can hide each of them:
-    /// each writes a single key, and `by` depends on no other key.
-    fn can_hide(&self, hidden: OperationRef, by: OperationRef) -> bool {
-        let is_single_key = |operation| self.timeline.request(operation).is_single_key();
-        self.timeline.ignores_state(hidden)
-            && is_single_key(hidden)
-            && (is_single_key(by) || self.timeline.ignores_state(by))
     }
 
     /// Whether some open operation can need `transition` before it.
@@ -307,56 +369,24 @@ impl<'a> Search<'a> {
         open: &[OperationRef],
         due: OperationRef,
     ) -> bool {
-        let timeline = self.timeline;
-        let request = timeline.request(transition.operation);
-        let others = || open.iter().copied().filter(|next| *next != transition.operation);
-        let optional = matches!(transition.operation, OperationRef::Unknown(_));
-        if !request.is_single_key() || !(optional || timeline.ignores_state(transition.operation)) {
-            return others().any(|next| timeline.request(next).shares_key_with(request));
-        }
-        // Only operations that depend on the state can need a write to a single key.
-        let mut dependent = others().filter(|next| !timeline.ignores_state(*next));
-        if others()
-            .any(|next| !timeline.ignores_state(next) && !timeline.request(next).is_single_key())
-        {
-            return dependent.any(|next| {
-                let (request_of_next, answer) = (timeline.request(next), timeline.answer(next));
-                let needs = |key, value| request_of_next.may_require(answer, key, value);
-                let puts = request.puts().any(|(key, value)| needs(key, Some(value)));
-                puts || request.deletes().any(|key| needs(key, None))
-            });
-        }
-        dependent.any(|next| {
-            let Some(after) = self.states.after(transition.after, next) else { return false };
-            let pure = matches!(next, OperationRef::Known(n) if timeline.pure[n as usize]);
-            let next = Transition { operation: next, before: transition.after, after };
-            pure || self.is_needed(Some(transition), next, next.operation == due)
-        })
+        let dependents = self.specification.dependents(transition.operation, open);
+        let needs_it = |next| {
+            let before = transition.after;
+            let Some(after) = self.specification.after(before, next) else { return false };
+            let is_pure = self.is_pure(next);
+            let next = Transition { operation: next, before, after };
+            is_pure || self.is_needed(Some(transition), next, next.operation == due)
+        };
+        dependents.is_none_or(|dependents| dependents.into_iter().any(needs_it))
     }
 
-    /// Whether `transition` keeps every pair that a later answer needs and no open operation
-    /// writes.
+    fn is_pure(&self, operation: OperationRef) -> bool {
+        matches!(operation, OperationRef::Known(n) if self.specification.is_pure(n))
+    }
+
     fn keeps(&self, from: &Configuration, transition: Transition) -> bool {
-        let (before, after) =
-            (self.states.get(transition.before), self.states.get(transition.after));
-        let is_done = |operation: OperationRef| {
-            operation == transition.operation || self.is_done(from, operation)
-        };
-        let is_lost = |pair: (&Bytes, &Bytes)| {
-            let (writers, readers) = self.timeline.writers_and_readers(pair);
-            let due = readers.partition_point(|n| (*n as usize) < from.level);
-            let waits = readers[due..].iter().any(|n| !is_done(OperationRef::Known(*n)));
-            waits && writers.iter().all(|writer| is_done(*writer))
-        };
-        let gone = |pair: &(&Bytes, &Bytes)| after.get(pair.0) != Some(pair.1);
-        let request = self.timeline.request(transition.operation);
-        let mut put = request.puts().filter(gone);
-        let mut overwritten = before.iter().filter(gone);
-        if transition.before == transition.after {
-            // The write was hidden, or the pair existed before.
-            return !put.any(is_lost);
-        }
-        !overwritten.any(is_lost)
+        let is_done = |other| other == transition.operation || self.is_done(from, other);
+        self.specification.keeps(transition, from.level, &is_done)
     }
 
     /// Whether an operation has taken effect.
@@ -364,8 +394,8 @@ impl<'a> Search<'a> {
         match operation {
             OperationRef::Known(n) => {
                 let n = n as usize;
-                let open = self.timeline.open[from.level].binary_search(&(n as u32)).is_ok();
-                n < from.level || (open && has(&from.done, self.timeline.slots[n]))
+                let open = self.levels.open[from.level].binary_search(&(n as u32)).is_ok();
+                n < from.level || (open && has(&from.done, self.levels.slots[n]))
             }
             OperationRef::Unknown(n) => from.used.binary_search(&n).is_ok(),
         }
