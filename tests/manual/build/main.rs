@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// What the fragments of a page take for granted. `any()` has every type, and `it/stubs.rs` has the missing crates.
-const CONTEXTS: [(&str, &str); 5] = [
+const CONTEXTS: [(&str, &str); 6] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};
@@ -25,6 +25,12 @@ const CONTEXTS: [(&str, &str); 5] = [
         "docs/library/search.md",
         "use anatomy_cluster::{Result, Sim};
          async fn test(_: Sim) -> Result { any() }",
+    ),
+    (
+        "docs/library/workloads.md",
+        "let mut db: sqlx::Pooled = crate::stubs::any();
+         async fn place_order(_: u32) -> anatomy_cluster::Result { crate::stubs::any() }
+         async fn stored_order_ids() -> anatomy_cluster::Result<Vec<u32>> { crate::stubs::any() }",
     ),
     (
         "docs/operators/kube-rs.md",
@@ -55,7 +61,9 @@ fn main() {
 
     // What the examples read while they compile.
     fs::write(out.join("docs/library/web.yaml"), "").expect("OUT_DIR is writable");
-    println!("cargo::rustc-env=CARGO_BIN_EXE_shop=shop");
+    for program in ["shop", "wallet"] {
+        println!("cargo::rustc-env=CARGO_BIN_EXE_{program}={program}");
+    }
 
     for input in ["README.md", "docs"] {
         println!("cargo::rerun-if-changed={}", pages::root().join(input).display());

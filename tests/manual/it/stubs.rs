@@ -58,6 +58,10 @@ pub mod reqwest {
         pub fn error_for_status(self) -> Result<Self> {
             any()
         }
+
+        pub async fn text(self) -> Result<String> {
+            any()
+        }
     }
 }
 

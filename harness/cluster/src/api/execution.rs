@@ -31,6 +31,7 @@ use crate::search::shared::trace::Execution;
 #[cfg(feature = "kubernetes")]
 use crate::servers::kubernetes::diagnosis;
 use crate::state::directory::Directory;
+use crate::state::observer::observer;
 use crate::state::report::{Shown, fail, report};
 use crate::state::timeline::{Length, timeline};
 use crate::state::{self, config, world};
@@ -58,7 +59,7 @@ impl Builder {
             print_uncaptured(line);
         }
         print_warnings(&transcript.warnings);
-        let missing = pinned.and_then(|schedule| trace.missing_fault(schedule));
+        let missing = pinned.and_then(|schedule| trace.missing_item(schedule));
         match (result, missing.or(transcript.gap.clone())) {
             (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
             (Err(message), _) | (_, Some(message)) => Err(Failure::new(seed, message, &transcript)),
@@ -97,7 +98,8 @@ impl Builder {
                 transcript.timeline += &format!("\n{line}\n");
                 transcript.artifacts = Some(line);
             }
-            let trace = injector().map(|injector| injector.take_trace()).unwrap_or_default();
+            let mut trace = injector().map(|injector| injector.take_trace()).unwrap_or_default();
+            trace.observed = transcript.observed.clone();
             // The simulator has to outlive the state.
             state::leave();
             let result = match failure {
@@ -178,6 +180,8 @@ async fn finish_test() {
     // Lets a host run that was added at the last moment.
     sleep(Duration::from_millis(1)).await;
     check_settings();
+    #[cfg(feature = "programs")]
+    crate::servers::programs::assertions::program_assertions().finish();
     #[cfg(feature = "kubernetes")]
     diagnosis::check_images();
 }
@@ -199,7 +203,7 @@ fn transcribe(replay: String) -> Transcript {
     let lines = report().lines().into_iter().filter(|line| line.shown == Shown::Always);
     let snapshot = lines.map(|line| line.text + "\n").collect();
 
-    let mut details = timeline().render(Length::OneScreen);
+    let mut details = observer().input_lines() + &timeline().render(Length::OneScreen);
     if report().failure().is_some()
         && let waits = describe_dead_connections()
         && !waits.is_empty()
@@ -221,6 +225,7 @@ fn transcribe(replay: String) -> Transcript {
         warnings: report().warnings(),
         gap: report().gap(),
         has_chaos_effect: random_chaos().has_effect(),
+        observed: observer().update(std::mem::take),
         artifacts: None,
         replay,
         prints_on_panic: false,

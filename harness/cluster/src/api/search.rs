@@ -28,7 +28,8 @@ impl Builder {
     /// After a baseline without those faults, it tries one fault at each distinct point where a target
     /// sends, receives, changes a file or syncs, then two and three faults, the repeated points, and
     /// random schedules with other seeds.
-    /// Some runs also split socket reads, and make tasks yield at tokio's locks.
+    /// Some runs also split socket reads, and make tasks yield at tokio's locks. If the test draws inputs, the
+    /// search first tries many of them without faults.
     ///
     /// Each run gets its own process, so statics do not leak between runs. For that, the test binary is
     /// started again for this test: **the code before `search` runs twice**, and changes to captured
@@ -37,8 +38,8 @@ impl Builder {
     /// differs, the search says so and uses threads.
     ///
     /// # Panics
-    /// If a run [fails](Failure), or no fault could be injected. The message has the minimal schedule,
-    /// and ends with the command that replays it.
+    /// If a run [fails](Failure), no fault could be injected, or no run met a [condition](Sim::sometimes). The
+    /// message has the minimal schedule, and ends with the command that replays it.
     #[track_caller]
     pub fn search<T: Send>(&self, test: impl AsyncFn(Sim) -> Result<T> + Sync) -> Search {
         or_panic(self.try_search(test))
@@ -77,7 +78,8 @@ impl Builder {
     }
 
     /// Sets the number of runs in a [search](Self::search), not counting those that shrink a failure.
-    /// The default is 500, and `ANATOMY_SCHEDULES` overrides it.
+    /// The default is 500, and `ANATOMY_SCHEDULES` overrides it. With `ANATOMY_SHARD=2/8`, a search makes only the
+    /// third of eight parts of these runs.
     ///
     /// # Panics
     /// If the number is 0.

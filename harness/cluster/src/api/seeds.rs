@@ -5,8 +5,10 @@ use harness_sim::chance;
 use super::builder::Builder;
 use super::sim::Sim;
 use crate::model::error::Result;
+use crate::model::observed::{Tally, never_met};
 use crate::model::outcome::{Failure, Run, different_notes, inconclusive, not_deterministic};
 use crate::runner::settings::{first_seed, number_from_env, test_command};
+use crate::runner::terminal::print_unmet;
 use crate::runner::threads::run_until_failure;
 use crate::search::driver::replay::requested_schedule;
 
@@ -37,6 +39,13 @@ impl Builder {
         let seed = requested.as_ref().and_then(|it| it.seed).unwrap_or(first_seed(&self.config));
         builder.config.schedule = requested.or(builder.config.schedule);
         let mut run = builder.execute(seed, replay_command()(seed), &test)?;
+        let tally = Tally::from_iter([&run.transcript.observed]);
+        let is_replay =
+            builder.config.schedule.is_some() || number_from_env::<u64>("ANATOMY_SEED").is_some();
+        if let Some(message) = tally.no_success().filter(|_| !is_replay) {
+            return Err(Failure::new(seed, message, &run.transcript));
+        }
+        print_unmet(&tally);
         run.transcript.prints_on_panic = true;
         Ok(run)
     }
@@ -47,7 +56,8 @@ impl Builder {
     /// `ANATOMY_SEED` replaces the seeds with a single one, and `ANATOMY_JOBS` limits the threads.
     ///
     /// # Panics
-    /// If a run [fails](Failure), if [chaos](Sim::chaos) had no effect in any seed, or if there are no seeds.
+    /// If a run [fails](Failure), if [chaos](Sim::chaos) had no effect in any seed, if no seed met a
+    /// [condition](Sim::sometimes), or if there are no seeds.
     #[track_caller]
     pub fn sweep<T: Send>(
         &self,
@@ -78,9 +88,13 @@ impl Builder {
         let results = chance::ignore(|| run_until_failure(seeds, execute, Result::is_err));
         let runs: Vec<_> = results.into_iter().collect::<Result<_, _>>()?;
         let mut effects = runs.iter().filter_map(|run| run.transcript.has_chaos_effect).peekable();
-        if only.is_none() && effects.peek().is_some() && !effects.any(|has_effect| has_effect) {
-            return Err(Failure::new(first, inconclusive(NOTHING_INJECTED), &runs[0].transcript));
+        let is_harmless = effects.peek().is_some() && !effects.any(|has_effect| has_effect);
+        let tally = Tally::from_iter(runs.iter().map(|run| &run.transcript.observed));
+        let gap = tally.no_success().or(is_harmless.then(|| inconclusive(NOTHING_INJECTED)));
+        if let Some(message) = gap.or(tally.unmet().map(never_met)).filter(|_| only.is_none()) {
+            return Err(Failure::new(first, message, &runs[0].transcript));
         }
+        print_unmet(&tally);
         let difference = match execute(first) {
             Ok(again) if again.to_string() != runs[0].to_string() => {
                 different_notes(&runs[0].to_string(), &again.to_string())

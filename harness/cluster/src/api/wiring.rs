@@ -20,9 +20,12 @@ use crate::model::config::Config;
 use crate::model::naming::TEST_HOST;
 use crate::search::injector::{Injector, injector};
 #[cfg(feature = "programs")]
+use crate::servers::programs::assertions::ProgramAssertions;
+#[cfg(feature = "programs")]
 use crate::servers::programs::drives::{Programs, programs};
 use crate::state::conversations::{Conversations, conversations};
 use crate::state::directory::Directory;
+use crate::state::observer::Observer;
 use crate::state::report::Report;
 use crate::state::timeline::{Timeline, timeline};
 use crate::state::{self, config, world};
@@ -47,9 +50,12 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     state::add(Faults::new(on_power_loss));
     state::add(Datagrams::default());
     state::add(RealFiles::default());
+    state::add(Observer::default());
     state::add(directory);
     #[cfg(feature = "programs")]
     state::add(Programs::default());
+    #[cfg(feature = "programs")]
+    state::add(ProgramAssertions::default());
     if config.detail.has_report || config.schedule.is_some() {
         observe_io();
     }

@@ -20,12 +20,24 @@ pub struct Error {
     /// Usually shows the error's sources, which `Display` leaves out.
     debug: Option<String>,
     location: &'static Location<'static>,
+    had_no_effect: bool,
     http_status: Option<u16>,
     #[cfg(feature = "etcd")]
     grpc_code: Option<Code>,
 }
 
 impl Error {
+    /// Returns the error of a call in a [workload](crate::Sim::workload) that has certainly not taken effect, and
+    /// never will. An example is a request that the service has rejected.
+    #[track_caller]
+    pub fn no_effect(reason: impl fmt::Display + fmt::Debug) -> Self {
+        Error { had_no_effect: true, ..Error::from(reason) }
+    }
+
+    pub(crate) fn had_no_effect(&self) -> bool {
+        self.had_no_effect
+    }
+
     /// Returns the original error's message.
     pub fn message(&self) -> &str {
         &self.message
@@ -80,6 +92,7 @@ impl<E: fmt::Display + fmt::Debug> From<E> for Error {
             debug: Some(format!("{error:?}")).filter(|debug| !repeats(debug, &message)),
             message,
             location: Location::caller(),
+            had_no_effect: false,
             http_status: None,
             #[cfg(feature = "etcd")]
             grpc_code: None,

@@ -2,9 +2,11 @@
 
 pub(crate) mod config;
 pub(crate) mod error;
+pub(crate) mod inputs;
 pub(crate) mod kinds;
 pub(crate) mod message;
 pub(crate) mod naming;
+pub(crate) mod observed;
 pub(crate) mod outcome;
 pub(crate) mod pod;
 pub(crate) mod schedule;

@@ -4,6 +4,7 @@ use std::fmt;
 
 use harness_sim::Digest;
 
+use super::observed::Observed;
 use super::schedule::Schedule;
 
 /// A run that passed.
@@ -113,6 +114,7 @@ pub(crate) struct Transcript {
     pub gap: Option<String>,
     /// Whether a fault of random chaos has had an effect. `None` without random chaos.
     pub has_chaos_effect: Option<bool>,
+    pub observed: Observed,
     /// A line that says where the artifacts are.
     pub artifacts: Option<String>,
     pub replay: String,

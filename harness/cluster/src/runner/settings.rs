@@ -5,6 +5,8 @@ use std::num::NonZero;
 use std::str::FromStr;
 use std::thread;
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::config::Config;
 
 /// Returns the seed of a single run or a baseline.
@@ -31,6 +33,29 @@ pub fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) ->
 
 pub(crate) fn jobs() -> usize {
     number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok()).map_or(1, NonZero::get)
+}
+
+/// One of several parts of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Shard {
+    /// From 0.
+    pub index: usize,
+    pub count: usize,
+}
+
+#[track_caller]
+pub(crate) fn shard() -> Option<Shard> {
+    let text = env::var_os("ANATOMY_SHARD")?;
+    let text = Some(text.to_string_lossy()).filter(|text| !text.trim().is_empty())?;
+    let numbers = text.split_once('/').and_then(|(index, count)| {
+        Some(Shard { index: index.trim().parse().ok()?, count: count.trim().parse().ok()? })
+    });
+    match numbers {
+        Some(shard) if shard.index < shard.count => Some(shard).filter(|shard| shard.count > 1),
+        _ => panic!(
+            "invalid ANATOMY_SHARD={text}: expected I/N with I from 0 to N-1, for example 0/8"
+        ),
+    }
 }
 
 /// The test harness names each test's thread after the test.

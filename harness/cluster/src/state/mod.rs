@@ -11,6 +11,7 @@ pub(crate) mod directory;
 mod folding;
 pub(crate) mod journal;
 mod messages;
+pub(crate) mod observer;
 pub(crate) mod report;
 pub(crate) mod retry;
 pub(crate) mod timeline;

@@ -28,6 +28,7 @@ mod tickets;
 mod timers;
 mod tutorial;
 mod verdicts;
+mod workloads;
 
 use std::time::Duration;
 

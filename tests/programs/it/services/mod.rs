@@ -1,10 +1,11 @@
 //! A benchmark of `search`: small services on PostgreSQL and Redis, each with a typical bug and its fix. No workload
-//! names a fault point, and no two requests start at the same instant.
+//! names a fault point. Only generated requests start at the same instant.
 //!
 //! ```text
 //! cargo test -p example-programs --test it services:: -- --ignored --nocapture
 //! ```
 
+mod inputs;
 mod outages;
 mod races;
 
@@ -125,6 +126,7 @@ fn find(name: &str, service: impl AsyncFn(Sim, Version) -> Result + Sync) {
     assert!(failure.message.contains(VIOLATION), "{report}");
     let found = report.lines().find(|line| line.starts_with("minimal schedule")).expect(&report);
     println!("\n{name}: {found} {}", failure.schedule().to_string().replace('\n', "; "));
+    report.lines().filter(|line| line.starts_with("input ")).for_each(|line| println!("  {line}"));
 }
 
 macro_rules! services {
@@ -162,6 +164,11 @@ services! {
     outages::job_removed_before_its_work,
     outages::ignored_error_in_a_transaction,
     outages::transaction_left_open_by_a_deadline,
+    inputs::transfer_to_the_same_account,
+    inputs::second_refund_after_reopening,
+    inputs::large_import_in_chunks,
+    inputs::last_seat_sold_twice,
+    inputs::urgent_job_queued_twice,
 }
 
 #[test]

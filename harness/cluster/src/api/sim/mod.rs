@@ -4,6 +4,7 @@ mod faults;
 mod hosts;
 #[cfg(feature = "etcd")]
 mod servers;
+mod workload;
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -91,7 +91,7 @@ impl Decoder {
 }
 
 /// Returns at most `length` characters of `text` as one line, without any that would control a terminal.
-fn shorten(text: &str, length: usize) -> String {
+pub(crate) fn shorten(text: &str, length: usize) -> String {
     let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let mut letters = words
         .filter(|word| !word.is_empty())

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `plan` | turns recorded points into schedules, most promising first |
 //! | `stages`, `shrink` | the search itself, and the schedule that it reports |
+//! | `budget` | the runs that are left, and those of one shard |
 //! | `summary`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
 
+mod budget;
 pub(crate) mod isolation;
 mod plan;
 mod progress;
@@ -14,6 +16,8 @@ pub(crate) mod replay;
 mod shrink;
 mod stages;
 pub(crate) mod summary;
+#[cfg(test)]
+mod tests;
 pub(crate) mod trial;
 
 use harness_sim::chance;
@@ -25,8 +29,8 @@ use self::summary::Search;
 use crate::model::config::Config;
 use crate::model::outcome::Failure;
 use crate::model::schedule::Schedule;
-use crate::runner::settings::{first_seed, test_name};
-use crate::runner::terminal::{print_uncaptured, print_warnings};
+use crate::runner::settings::{first_seed, shard, test_name};
+use crate::runner::terminal::{print_uncaptured, print_unmet, print_warnings};
 use crate::search::shared::durations::Durations;
 
 #[track_caller]
@@ -43,6 +47,7 @@ pub(crate) fn search(
         baseline: Schedule { seed, ..Schedule::default() },
         seed: first_seed(config),
         budget: config.budget,
+        shard: shard(),
         durations: Durations::of(config),
         keeps_going: config.keeps_going,
         real_time_limit: config.real_time_limit,
@@ -57,11 +62,13 @@ pub(crate) fn search(
         if task.pinned.is_none() {
             let name = test_name().unwrap_or("search".to_owned());
             print_uncaptured(&format!("{name}: {summary}"));
+        } else {
+            print_unmet(&summary.tally);
         }
         return Ok(summary);
     };
     failure.others = failures.collect();
-    if config.keeps_going && summary.singles.tried > 0 {
+    if config.keeps_going && summary.singles.tried + summary.inputs > 0 {
         let count = failure.others.len() + 1;
         let last = failure.others.last_mut().map_or(&mut failure.details, |last| &mut last.details);
         *last += &format!(

@@ -1,12 +1,14 @@
-//! Simplifies a failing schedule until no single simplification fails any more.
+//! Simplifies a failing run: its faults, until no single simplification fails any more, and its inputs.
 //!
-//! Schedules have at most a few faults, so this needs no delta debugging.
+//! Schedules have at most a few faults, so this needs no delta debugging. proptest chooses the simpler inputs.
 
 use std::time::Duration;
 
 use super::stages::Task;
 use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
+use crate::model::inputs::Shrunk;
+use crate::model::observed::{Drawn, Observed};
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::whole_millis;
 use crate::search::shared::pins::Anchor;
@@ -17,6 +19,13 @@ pub(super) struct Failing {
     pub trial: Trial,
 }
 
+/// The most values that are tried for one input.
+const VALUES_MAX: usize = 200;
+/// By how many calls a simpler input can move a fault forward, if they have the fault's words.
+const ANCHORED_SHIFT_MAX: u32 = 2;
+/// The same if all calls count.
+const SHIFT_MAX: u32 = 6;
+
 /// `is_wanted` says whether a run fails in the way that is being shrunk.
 pub(super) fn shrink(
     executor: &Executor<'_>,
@@ -25,17 +34,106 @@ pub(super) fn shrink(
     is_wanted: &(dyn Fn(&Trial) -> bool + Sync),
     deadline: Deadline,
 ) -> Failing {
-    let mut passed = vec![task.baseline.clone()];
-    loop {
-        let mut candidates = simplifications(&best, task);
-        candidates.dedup();
-        candidates.retain(|candidate| *candidate != best.schedule && !passed.contains(candidate));
-        let mut trials =
-            executor.run_until(&candidates, Detail::RESULT, is_wanted, deadline, &|_| ());
-        let Some(trial) = trials.pop().filter(is_wanted) else { return best };
-        passed.extend(candidates.drain(..trials.len()));
-        best = Failing { schedule: candidates.swap_remove(0), trial };
+    let shrinker = Shrinker { executor, task, is_wanted, deadline };
+    best.drop_unused_faults();
+    let names = Vec::from_iter(best.trial.trace.observed.inputs.iter().map(|it| it.name.clone()));
+    if !names.is_empty() {
+        best.schedule.inputs.seed.get_or_insert(best.schedule.seed.unwrap_or(task.seed));
+        best = shrinker.shrink_faults(best);
+        // With its words, a fault stays at its request when others are removed.
+        let pin =
+            Vec::from_iter(Some(best.to_pin(executor, task)).filter(|it| *it != best.schedule));
+        best = shrinker.first_failure(&pin).unwrap_or(best);
+        best = names.iter().fold(best, |best, name| shrinker.shrink_input(best, name));
+        best.drop_unused_faults();
     }
+    best = shrinker.shrink_faults(best);
+    if !best.trial.has_crashed {
+        let mut shrunk = std::mem::take(&mut best.schedule.inputs.shrunk);
+        for Drawn { name, checksum } in best.trial.trace.observed.inputs.clone() {
+            let own =
+                Shrunk { checksum: Some(checksum), ..shrunk.remove(&name).unwrap_or_default() };
+            best.schedule.inputs.shrunk.insert(name, own);
+        }
+    }
+    best
+}
+
+struct Shrinker<'a> {
+    executor: &'a Executor<'a>,
+    task: &'a Task,
+    is_wanted: &'a (dyn Fn(&Trial) -> bool + Sync),
+    deadline: Deadline,
+}
+
+impl Shrinker<'_> {
+    /// The error has the runs that were tried. They end early at one that lacks its input.
+    fn first_failure(&self, candidates: &[Schedule]) -> Result<Failing, Vec<Trial>> {
+        let is_wanted = self.is_wanted;
+        let is_last = |trial: &Trial| trial.trace.observed.lacks_input || is_wanted(trial);
+        let mut trials =
+            self.executor.run_until(candidates, Detail::RESULT, &is_last, self.deadline, &|_| ());
+        match trials.pop_if(|trial| !trial.trace.observed.lacks_input && is_wanted(trial)) {
+            Some(trial) => Ok(Failing { schedule: candidates[trials.len()].clone(), trial }),
+            None => Err(trials),
+        }
+    }
+
+    fn shrink_faults(&self, mut best: Failing) -> Failing {
+        let mut passed = vec![self.task.baseline.clone()];
+        loop {
+            let mut candidates = simplifications(&best, self.task);
+            candidates.dedup();
+            candidates.retain(|it| *it != best.schedule && !passed.contains(it));
+            let Ok(simpler) = self.first_failure(&candidates) else { return best };
+            passed.extend(candidates.into_iter().take_while(|it| *it != simpler.schedule));
+            best = simpler;
+        }
+    }
+
+    /// Tells proptest which of its simpler values fail, until it has no more.
+    fn shrink_input(&self, mut best: Failing, name: &str) -> Failing {
+        let mut verdicts = vec![true];
+        while verdicts.len() <= VALUES_MAX {
+            let mut simpler = best.schedule.clone();
+            let shrunk = Shrunk { verdicts: verdicts.clone(), checksum: None };
+            simpler.inputs.shrunk.insert(name.to_owned(), shrunk);
+            let has_value = |trial: &Trial| {
+                let Observed { inputs, lacks_input, .. } = &trial.trace.observed;
+                !lacks_input && inputs.iter().any(|input| input.name == name)
+            };
+            match self.first_failure(&shifted(simpler)) {
+                Ok(failing) if has_value(&failing.trial) => {
+                    best = failing;
+                    verdicts.push(true);
+                }
+                Err(trials) if trials.iter().any(has_value) => verdicts.push(false),
+                _ => break,
+            }
+        }
+        best
+    }
+}
+
+/// Returns a schedule, and variants whose faults come at earlier calls, as they would without an earlier request.
+fn shifted(schedule: Schedule) -> Vec<Schedule> {
+    let mut all = vec![schedule.clone()];
+    for shift in 1..=SHIFT_MAX {
+        for first in 0..schedule.faults.len() {
+            let mut earlier = schedule.clone();
+            for fault in &mut earlier.faults[first..] {
+                let is_near = !fault.is_anchored() || shift <= ANCHORED_SHIFT_MAX;
+                if let Moment::Call(nth, _) = &mut fault.moment
+                    && is_near
+                    && *nth > shift
+                {
+                    *nth -= shift;
+                }
+            }
+            all.extend(Some(earlier).filter(|earlier| !all.contains(earlier)));
+        }
+    }
+    all
 }
 
 fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Schedule> {
@@ -72,7 +170,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
             && schedule.faults[index].action.traits().stops_programs
         {
             let mut earlier = schedule.clone();
-            earlier.faults[index].moment = moment.clone();
+            earlier.faults[index] = schedule.faults[index].moved_to(moment.clone());
             all.push(earlier);
         }
         for duration in
@@ -87,10 +185,19 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
 }
 
 impl Failing {
+    /// A fault that has not started has changed nothing, and would make a pin fail.
+    fn drop_unused_faults(&mut self) {
+        let mut starts = self.trial.trace.starts.iter();
+        self.schedule.faults.retain(|_| starts.next().is_none_or(Option::is_some));
+        self.trial.trace.starts.retain(Option::is_some);
+    }
+
     /// Returns the schedule as a user should pin it: tied to the words of its messages, and to its files.
     pub fn to_pin(&self, executor: &Executor<'_>, task: &Task) -> Schedule {
-        let anchor =
-            |trial: &Trial, index: usize| trial.trace.starts.get(index)?.as_ref()?.anchor.clone();
+        let anchor = |trial: &Trial, index: usize| {
+            let start = trial.trace.starts.get(index)?.as_ref()?;
+            start.anchor.clone().filter(|_| !self.schedule.faults[index].is_anchored())
+        };
         let mut pin = self.schedule.clone();
         if (0..pin.faults.len()).any(|index| anchor(&self.trial, index).is_some()) {
             let seed = Some(pin.seed.unwrap_or(task.seed).wrapping_add(1));
@@ -107,6 +214,5 @@ impl Failing {
 
 fn timed(fault: &Fault, start: Option<Duration>) -> Fault {
     let start = start.filter(|_| !fault.action.traits().needs_message);
-    let moment = start.map_or(fault.moment.clone(), |start| Moment::Time(whole_millis(start)));
-    Fault { moment, ..fault.clone() }
+    start.map_or(fault.clone(), |start| fault.moved_to(Moment::Time(whole_millis(start))))
 }

@@ -1,4 +1,4 @@
-//! The search: a baseline, variations without faults, one to three planned faults, and random schedules.
+//! The search: a baseline, other inputs, variations without faults, one to three planned faults, and random schedules.
 //!
 //! Each stage is planned completely before it runs, so the result does not depend on the number of cores.
 
@@ -8,18 +8,23 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::budget::{Budget, Split, share};
+use super::plan::inputs::{self, Baseline};
 use super::plan::singles::Singles;
 use super::plan::{Passed, Plan, combinations, random, timeouts};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
 use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
+use crate::model::observed::never_met;
 use crate::model::outcome::{inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
+use crate::runner::settings::Shard;
 use crate::search::shared::durations::Durations;
 use crate::search::shared::trace::Trace;
 
 /// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.
+const INPUTS_SHARE: usize = 15;
 const VARIATIONS_SHARE: usize = 2;
 const FIRST_MESSAGES_SHARE: usize = 25;
 const SINGLES_SHARE: usize = 50;
@@ -32,6 +37,8 @@ const TRIPLES_SHARE: usize = 20;
 const FURTHER_SINGLES_SHARE: usize = 70;
 /// The share of variations if no fault is possible.
 const ONLY_VARIATIONS_SHARE: usize = 20;
+/// The faults of one input get at least this many runs, if the budget has them.
+const RUNS_PER_BASELINE: usize = 80;
 /// Fewer runs than this all go to faults.
 const TINY_BUDGET: usize = 5;
 
@@ -48,6 +55,7 @@ pub(super) struct Task {
     pub baseline: Schedule,
     pub seed: u64,
     pub budget: usize,
+    pub shard: Option<Shard>,
     pub durations: Durations,
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,
@@ -74,6 +82,9 @@ struct Searcher<'a> {
     executor: &'a Executor<'a>,
     task: &'a Task,
     outcome: Outcome,
+    budget: Budget,
+    /// The checksums of the inputs of each run so far.
+    inputs: BTreeSet<Vec<u32>>,
     deadline: Deadline,
     /// The symptom of each failure so far, and the kinds of its minimal schedule.
     known: Vec<(String, BTreeSet<String>)>,
@@ -87,6 +98,8 @@ pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
         executor,
         task,
         outcome: Outcome::default(),
+        budget: Budget::new(task.budget - 1, task.shard),
+        inputs: BTreeSet::new(),
         deadline: Deadline::after(task.real_time_limit),
         known: Vec::new(),
         has_injected: false,
@@ -114,30 +127,36 @@ impl Searcher<'_> {
     }
 
     fn replay(&mut self) -> ControlFlow<()> {
+        self.outcome.summary.is_pinned = true;
         let schedule = self.task.first_schedule();
         let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT })?;
         self.outcome.output = std::mem::take(&mut trial.output);
-        trial.failure = trial.failure.or(trial.trace.missing_fault(schedule)).or(trial.gap.clone());
+        trial.failure = trial.failure.or(trial.trace.missing_item(schedule)).or(trial.gap.clone());
         self.report(Kind::Pinned, schedule, trial)
     }
 
     fn explore(&mut self) -> ControlFlow<()> {
-        let Task { baseline: base, seed, .. } = self.task;
-        let baseline = self.run_first(Detail { has_points: true, ..Detail::REPORT })?;
-        self.report(Kind::Baseline, base, baseline.clone())?;
-        let again = self.run_in_time(Detail::RESULT)?;
-        self.check_repeats(base, &baseline, &again)?;
-        self.outcome.summary.baseline = baseline.trace.counts;
-        self.outcome.summary.ineffective = baseline.trace.allowances.clone();
-        self.outcome.summary.untried = baseline.trace.offered.clone();
-
-        let has_points = !baseline.trace.points.is_empty();
-        let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
-        let count = if self.task.budget < TINY_BUDGET { 0 } else { self.share(share) };
-        self.outcome.summary.variations =
-            self.run(&random::variations(base, *seed, count), Detail::RESULT)?.len();
-        if has_points {
-            self.inject(&baseline.trace)?;
+        let base = &self.task.baseline;
+        self.outcome.summary.shard = self.task.shard;
+        let first = self.run_first(Detail { has_points: true, ..Detail::REPORT })?;
+        let has_inputs = !first.trace.observed.inputs.is_empty();
+        if first.failure.is_some() && has_inputs {
+            self.investigate(Failing { schedule: base.clone(), trial: first.clone() })?;
+        } else {
+            self.report(Kind::Baseline, base, first.clone())?;
+            let again = self.run_in_time(Detail::RESULT)?;
+            self.check_repeats(base, &first, &again)?;
+        }
+        let baselines = match has_inputs {
+            true => self.choose_inputs(&first)?,
+            false => vec![Baseline { schedule: base.clone(), trace: first.trace.clone() }],
+        };
+        let needs_faults =
+            !has_inputs || baselines.iter().any(|it| !it.trace.allowances.is_empty());
+        self.vary(baselines)?;
+        if has_inputs {
+            // Only a test without any fault point has runs left.
+            self.run_inputs(self.budget.left(), Split::InTurns)?;
         }
         if !self.outcome.findings.is_empty() {
             return Continue(());
@@ -145,61 +164,141 @@ impl Searcher<'_> {
         if let Some(Failing { schedule, trial }) = self.inconclusive.take() {
             return self.report(Kind::Unusable, &schedule, trial);
         }
-        let failure = (!self.has_injected).then(|| match self.outcome.summary.is_out_of_time {
+        let summary = &self.outcome.summary;
+        let harmless = (needs_faults && !self.has_injected).then(|| match summary.is_out_of_time {
             true => inconclusive(OUT_OF_TIME),
-            false => format!("{NOTHING_INJECTED}{}", self.outcome.summary.describe_gaps()),
+            false => format!("{NOTHING_INJECTED}{}", summary.describe_gaps()),
         });
-        self.report(Kind::Unusable, base, Trial { failure, ..baseline })
+        let unmet = summary.tally.unmet().filter(|_| self.task.shard.is_none()).map(never_met);
+        let failure = summary.tally.no_success().or(harmless).or(unmet);
+        self.report(Kind::Unusable, base, Trial { failure, ..first })
     }
 
-    fn inject(&mut self, baseline: &Trace) -> ControlFlow<()> {
-        let Task { baseline: ref base, durations, .. } = *self.task;
-        let mut unplanned = Singles::new(base, baseline, durations);
-        self.outcome.summary.singles.candidates = baseline.counts.faults;
-        let messages = unplanned.first_messages(self.remaining() * FIRST_MESSAGES_SHARE / 100);
-        let mut first =
-            unplanned.first(share(self.remaining() - messages.schedules.len(), SINGLES_SHARE));
-        let mut singles =
-            self.run_singles(first.take(share(first.schedules.len(), LEADING_SINGLES_SHARE)))?;
-        let passed = self.run_singles(messages)?;
-        self.vary_durations(&passed, self.remaining() - first.schedules.len())?;
-        singles.extend(self.run_singles(first)?);
-        self.run_singles(unplanned.later_messages(self.share(LATER_MESSAGES_SHARE)))?;
-        self.vary_durations(&singles, self.remaining())?;
-        let plan = combinations::pairs(baseline, &singles, durations, self.share(PAIRS_SHARE));
-        let (pairs, coverage) = self.run_plan(plan, Detail::POINTS)?;
-        self.outcome.summary.pairs = coverage;
-        let plan =
-            combinations::triples(baseline, &singles, &pairs, durations, self.share(TRIPLES_SHARE));
-        self.outcome.summary.triples = self.run_plan(plan, Detail::RESULT)?.1;
-        let plan = unplanned.further(self.share(FURTHER_SINGLES_SHARE));
-        self.outcome.summary.singles.tried += self.run_plan(plan, Detail::RESULT)?.1.tried;
+    /// Tries other inputs, and returns the runs that should get faults.
+    fn choose_inputs(&mut self, first: &Trial) -> ControlFlow<(), Vec<Baseline>> {
+        let schedule = inputs::with_seed(&self.task.baseline, self.task.seed);
+        let first =
+            first.failure.is_none().then(|| Baseline { schedule, trace: first.trace.clone() });
+        let mut runs = Vec::from_iter(first);
+        runs.extend(self.run_inputs(self.share_without_faults(INPUTS_SHARE), Split::Repeated)?);
+        if runs.iter().any(|run| !run.trace.points.is_empty()) {
+            runs.retain(|run| !run.trace.points.is_empty());
+        }
+        Continue(inputs::most_different(runs, (self.budget.left() / RUNS_PER_BASELINE).max(1)))
+    }
 
-        let seeds = (1..=self.remaining() as u64).map(|offset| self.task.seed.wrapping_add(offset));
-        let schedules =
-            Vec::from_iter(seeds.map(|seed| random::schedule(baseline, durations, seed)));
-        self.outcome.summary.random = self.run(&schedules, Detail::RESULT)?.len();
+    fn run_inputs(&mut self, count: usize, split: Split) -> ControlFlow<(), Vec<Baseline>> {
+        let Task { baseline, seed, budget, .. } = self.task;
+        let seeds = (budget - self.budget.left()..).map(|offset| seed.wrapping_add(offset as u64));
+        let mut schedules =
+            Vec::from_iter(seeds.take(count).map(|seed| inputs::with_seed(baseline, seed)));
+        self.budget.spend(&mut schedules, split);
+        let traces = self.run(&schedules, Detail::POINTS)?;
+        let runs = schedules.into_iter().zip(traces);
+        Continue(
+            runs.filter_map(|(schedule, trace)| Some(Baseline { schedule, trace: trace? }))
+                .collect(),
+        )
+    }
+
+    fn share_without_faults(&self, percent: usize) -> usize {
+        if self.task.budget < TINY_BUDGET { 0 } else { self.budget.share(percent) }
+    }
+
+    /// Gives each baseline an equal part of the budget.
+    fn vary(&mut self, baselines: Vec<Baseline>) -> ControlFlow<()> {
+        let Some(first) = baselines.first() else { return Continue(()) };
+        let summary = &mut self.outcome.summary;
+        summary.baseline = first.trace.counts;
+        summary.ineffective = baselines.iter().flat_map(|it| it.trace.allowances.clone()).collect();
+        summary.untried = baselines.iter().flat_map(|it| it.trace.offered.clone()).collect();
+
+        let has_points = !first.trace.points.is_empty();
+        let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
+        let count = self.share_without_faults(share);
+        let variations = random::variations(&first.schedule, self.task.seed, count);
+        self.outcome.summary.variations = self.run_in_turns(variations)?;
+        if has_points {
+            let mut rest = self.budget.split_off(1);
+            for (index, baseline) in baselines.iter().enumerate() {
+                self.budget = rest.split_off(baselines.len() - index);
+                self.outcome.summary.baselines += usize::from(!self.outcome.summary.is_out_of_time);
+                self.inject(baseline)?;
+            }
+        }
         Continue(())
     }
 
-    fn run_singles(&mut self, plan: Plan) -> ControlFlow<(), Vec<Passed>> {
-        let (passed, coverage) = self.run_plan(plan, Detail::POINTS)?;
+    fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
+        let durations = self.task.durations;
+        let mut unplanned = Singles::new(base, trace, durations);
+        self.outcome.summary.singles.candidates += trace.counts.faults;
+        // These three are planned before any of them runs, so that all shards agree on them.
+        let mut spare = self.budget.left();
+        let messages = unplanned.first_messages(spare * FIRST_MESSAGES_SHARE / 100);
+        spare -= messages.schedules.len();
+        let mut first = unplanned.first(share(spare, SINGLES_SHARE));
+        spare -= first.schedules.len();
+        let later_messages = unplanned.later_messages(share(spare, LATER_MESSAGES_SHARE));
+        spare -= later_messages.schedules.len();
+
+        let leading = first.take(share(first.schedules.len(), LEADING_SINGLES_SHARE));
+        let mut singles = self.run_singles(leading, Split::InTurns)?;
+        let passed = self.run_singles(messages, Split::InTurns)?;
+        self.vary_durations(&passed, spare)?;
+        singles.extend(self.run_singles(first, Split::InTurns)?);
+        self.run_singles(later_messages, Split::InTurns)?;
+        self.vary_durations(&singles, self.budget.left())?;
+
+        let plan = combinations::pairs(trace, &singles, durations, self.budget.share(PAIRS_SHARE));
+        let (pairs, coverage) = self.run_plan(plan, Split::OwnPart, Detail::POINTS)?;
+        self.outcome.summary.pairs += coverage;
+        let limit = self.budget.share(TRIPLES_SHARE);
+        let plan = combinations::triples(trace, &singles, &pairs, durations, limit);
+        let (_, coverage) = self.run_plan(plan, Split::OwnExtra, Detail::RESULT)?;
+        self.outcome.summary.triples += coverage;
+        let plan = unplanned.further(self.budget.share(FURTHER_SINGLES_SHARE));
+        self.outcome.summary.singles.tried += self.run_in_turns(plan.schedules)?;
+
+        let seeds =
+            (1..=self.budget.left() as u64).map(|offset| self.task.seed.wrapping_add(offset));
+        let schedules = seeds.map(|seed| random::schedule(base, trace, durations, seed)).collect();
+        self.outcome.summary.random += self.run_in_turns(schedules)?;
+        Continue(())
+    }
+
+    /// Returns the number of runs.
+    fn run_in_turns(&mut self, mut schedules: Vec<Schedule>) -> ControlFlow<(), usize> {
+        self.budget.spend(&mut schedules, Split::InTurns);
+        self.run(&schedules, Detail::RESULT).map_continue(|traces| traces.len())
+    }
+
+    fn run_singles(&mut self, plan: Plan, split: Split) -> ControlFlow<(), Vec<Passed>> {
+        let (passed, coverage) = self.run_plan(plan, split, Detail::POINTS)?;
         self.outcome.summary.singles.tried += coverage.tried;
         Continue(passed)
     }
 
     /// `available` is the number of runs that no stage has planned.
     fn vary_durations(&mut self, singles: &[Passed], available: usize) -> ControlFlow<()> {
-        let plan =
-            timeouts::between(singles, self.task.durations, share(available, TIMEOUTS_SHARE));
+        let limit = self.budget.limit_of_own(share(available, TIMEOUTS_SHARE));
+        let plan = timeouts::between(singles, self.task.durations, limit);
         self.outcome.summary.singles.candidates += plan.candidates;
-        self.run_singles(plan).map_continue(drop)
+        self.run_singles(plan, Split::OwnAll).map_continue(drop)
     }
 
-    fn run_plan(&mut self, plan: Plan, detail: Detail) -> ControlFlow<(), (Vec<Passed>, Coverage)> {
-        let traces = self.run(&plan.schedules, detail)?;
+    fn run_plan(
+        &mut self,
+        plan: Plan,
+        split: Split,
+        detail: Detail,
+    ) -> ControlFlow<(), (Vec<Passed>, Coverage)> {
+        let mut planned = Vec::from_iter(plan.schedules.into_iter().zip(plan.origins));
+        self.budget.spend(&mut planned, split);
+        let (schedules, origins): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
+        let traces = self.run(&schedules, detail)?;
         let coverage = Coverage { tried: traces.len(), candidates: plan.candidates };
-        let runs = plan.schedules.into_iter().zip(plan.origins).zip(traces);
+        let runs = schedules.into_iter().zip(origins).zip(traces);
         let passed = runs.filter_map(|((schedule, origin), trace)| {
             Some(Passed { schedule, origin, trace: trace? })
         });
@@ -233,7 +332,9 @@ impl Searcher<'_> {
     }
 
     fn show_progress(&self, index: usize, schedule: &Schedule) {
-        let (run, budget) = (self.outcome.summary.runs + index + 1, self.task.budget);
+        let run = self.outcome.summary.runs + index + 1;
+        let budget =
+            self.task.shard.map_or(self.task.budget.to_string(), |_| "this shard".to_owned());
         (self.executor.show_status)(format!("run {run} of {budget} ({})", schedule.one_line()));
     }
 
@@ -312,6 +413,11 @@ impl Searcher<'_> {
         }
         let Outcome { summary, warnings, .. } = &mut self.outcome;
         summary.runs += 1;
+        summary.tally.add(&trial.trace.observed);
+        let inputs = Vec::from_iter(trial.trace.observed.inputs.iter().map(|input| input.checksum));
+        if !inputs.is_empty() && schedule.faults.is_empty() {
+            summary.inputs += usize::from(self.inputs.insert(inputs));
+        }
         for allowance in trial.trace.starts.iter().flatten().flat_map(|start| &start.allowances) {
             summary.untried.remove(allowance);
         }
@@ -325,16 +431,4 @@ impl Searcher<'_> {
             }
         }
     }
-
-    fn remaining(&self) -> usize {
-        self.task.budget - self.outcome.summary.runs
-    }
-
-    fn share(&self, percent: usize) -> usize {
-        share(self.remaining(), percent)
-    }
-}
-
-fn share(runs: usize, percent: usize) -> usize {
-    (runs * percent).div_ceil(100)
 }

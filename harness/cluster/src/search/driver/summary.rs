@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
+use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
 
 use super::replay::Replay;
+use crate::model::observed::Tally;
 use crate::model::outcome::Failure;
 use crate::model::schedule::Schedule;
+use crate::runner::settings::Shard;
 use crate::search::shared::trace::{Allowance, Counts};
 
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.
@@ -17,6 +20,13 @@ use crate::search::shared::trace::{Allowance, Counts};
 pub struct Search {
     /// The number of runs.
     pub runs: usize,
+    pub(super) is_pinned: bool,
+    pub(super) shard: Option<Shard>,
+    /// The number of different inputs that ran without faults.
+    pub(super) inputs: usize,
+    /// The number of those that got faults.
+    pub(super) baselines: usize,
+    /// The first of them.
     pub(super) baseline: Counts,
     pub(super) variations: usize,
     pub(super) singles: Coverage,
@@ -28,12 +38,20 @@ pub struct Search {
     /// Those that could have had one, but did not get a run.
     pub(super) untried: BTreeSet<Allowance>,
     pub(super) is_out_of_time: bool,
+    pub(super) tally: Tally,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Coverage {
     pub tried: usize,
     pub candidates: usize,
+}
+
+impl AddAssign for Coverage {
+    fn add_assign(&mut self, other: Coverage) {
+        self.tried += other.tried;
+        self.candidates += other.candidates;
+    }
 }
 
 impl Display for Coverage {
@@ -44,7 +62,7 @@ impl Display for Coverage {
 
 impl Display for Search {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.baseline.faults == 0 {
+        if self.is_pinned {
             return f.write_str("the pinned schedule passed");
         }
         write!(f, "no failure in {} runs{}", self.runs, self.describe_coverage())
@@ -56,7 +74,15 @@ impl Search {
     pub(super) fn describe_coverage(&self) -> String {
         let Search { baseline, variations, singles, pairs, triples, random, .. } = self;
         let Counts { calls, points_without_repeats, .. } = baseline;
-        let mut text = format!(
+        let mut text = String::new();
+        if let Some(Shard { index, count }) = self.shard {
+            text += &format!("\n  shard {index}/{count}; these numbers count only its own runs");
+        }
+        if self.inputs > 0 {
+            let Search { inputs, baselines, .. } = self;
+            text += &format!("\n  different inputs: {inputs}; also with faults: {baselines}");
+        }
+        text += &format!(
             "\n  reads, writes and syncs in the baseline: {calls}; fault points without repeats: {points_without_repeats}\
              \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}\
              \n  without faults, but with split reads and yields at locks: {variations}"
@@ -64,10 +90,12 @@ impl Search {
         let untried: usize =
             [singles, pairs, triples].iter().map(|stage| stage.candidates - stage.tried).sum();
         if untried > 0 {
-            text +=
-                &format!("\n  not tried: {untried}; raise `budget` or ANATOMY_SCHEDULES for more");
+            let here = if self.shard.is_some() { " in this shard" } else { "" };
+            text += &format!(
+                "\n  not tried{here}: {untried}; raise `budget` or ANATOMY_SCHEDULES for more"
+            );
         }
-        text + &self.describe_gaps()
+        text + &self.tally.describe() + &self.describe_gaps()
     }
 
     /// Like [`Self::describe_coverage`], for what a larger budget may not change.
@@ -121,7 +149,9 @@ pub(super) enum Kind {
 impl Finding {
     pub fn into_failure(self, default_seed: u64, replay: &Replay) -> Failure {
         let Finding { kind, schedule, mut message, timeline } = self;
-        let items = schedule.items().join("\n  ");
+        // The timeline starts with the values of the inputs.
+        let items =
+            Schedule { inputs: Default::default(), ..schedule.clone() }.items().join("\n  ");
         let mut sections = Vec::new();
         match kind {
             Kind::Baseline => {

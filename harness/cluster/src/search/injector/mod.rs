@@ -122,6 +122,16 @@ impl Injector {
         }
     }
 
+    /// Returns how many faults have started.
+    pub fn started_faults(&self) -> usize {
+        self.faults.iter().filter(|fault| fault.has_started()).count()
+    }
+
+    /// Returns how many of them are over.
+    pub fn ended_faults(&self) -> usize {
+        self.faults.iter().filter(|fault| fault.has_ended()).count()
+    }
+
     /// Must be called once, at the end of the run.
     pub fn take_trace(&self) -> Trace {
         self.finish_reactions();
@@ -184,9 +194,7 @@ impl Injector {
         let fault = &self.get(index).fault;
         let call = observed.call.of(fault.file.as_ref().and(observed.file.as_deref()));
         let (nth, description) = match fault.moment {
-            Moment::Call(nth, _) if fault.file.is_some() || !fault.words.is_empty() => {
-                (nth, fault.describe_words())
-            }
+            Moment::Call(nth, _) if fault.is_anchored() => (nth, fault.describe_words()),
             _ => (observed.nth, observed.describe()),
         };
         report().detail(format!("{}: {} {call}{description}", fault.victim, ordinal(nth)));

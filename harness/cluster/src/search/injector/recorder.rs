@@ -227,8 +227,8 @@ impl Recorder {
                 matches!(point.moment, Moment::Call(..)) || point.at + LAST_MOMENT < trace.length;
             is_in_time && !point.actions.is_empty()
         });
-        counts.points_without_repeats = points.iter().filter(|point| !point.rank.is_repeat).count();
         points.extend(message_points);
+        counts.points_without_repeats = points.iter().filter(|point| !point.rank.is_repeat).count();
         let config = &config();
         let durations = Durations::of(config);
         for point in &points {

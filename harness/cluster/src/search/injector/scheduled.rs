@@ -1,6 +1,6 @@
 //! The progress of one fault of a schedule.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 
 use super::calls::Observed;
 use super::windows::WindowId;
@@ -21,7 +21,7 @@ pub(super) struct Scheduled {
     /// Its log entry and its start, once it has started.
     started: OnceCell<(EntryId, Start)>,
     /// Its window and its undoing, while it lasts.
-    active: Cell<Option<(WindowId, Undo)>>,
+    active: RefCell<Option<(WindowId, Undo)>>,
 }
 
 impl Scheduled {
@@ -31,12 +31,16 @@ impl Scheduled {
             messages: RefCell::default(),
             files: RefCell::default(),
             started: OnceCell::new(),
-            active: Cell::new(None),
+            active: RefCell::default(),
         }
     }
 
     pub fn has_started(&self) -> bool {
         self.started.get().is_some()
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.has_started() && self.active.borrow().is_none()
     }
 
     /// Counts a call of its victim. Returns whether it starts at this call.
@@ -80,21 +84,13 @@ impl Scheduled {
     pub fn start(&self, window: WindowId, start: Start, inject: impl FnOnce() -> Undo) {
         let is_first = self.started.set((report().next_entry(), start)).is_ok();
         assert!(is_first, "a fault starts once");
-        self.active.set(Some((window, inject())));
+        self.active.replace(Some((window, inject())));
     }
 
     /// Undoes it if it lasts, and `selects` its window. Returns whether it did.
     pub fn end_if(&self, selects: impl FnOnce(WindowId) -> bool) -> bool {
-        match self.active.take() {
-            Some((window, undo)) if selects(window) => {
-                undo();
-                true
-            }
-            other => {
-                self.active.set(other);
-                false
-            }
-        }
+        let ended = self.active.borrow_mut().take_if(|(window, _)| selects(*window));
+        ended.map(|(_, undo)| undo()).is_some()
     }
 
     /// Returns its start at the end of the run, when its effect is known.

@@ -16,6 +16,10 @@ impl<K: Ord> Counter<K> {
         let count = self.0.entry(key).or_default();
         std::mem::replace(count, *count + 1)
     }
+
+    pub fn get(&self, key: &K) -> u32 {
+        self.0.get(key).copied().unwrap_or_default()
+    }
 }
 
 /// Maps 0, 1, 2, 3, 4 to 0, 1, 2, 2, 3.

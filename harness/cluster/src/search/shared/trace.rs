@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::pins::Anchor;
 use super::points::Point;
+use crate::model::observed::Observed;
 use crate::model::outcome::Transcript;
 use crate::model::schedule::{Moment, Schedule};
 
@@ -56,6 +57,7 @@ pub(crate) struct Trace {
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
     pub(crate) points: Vec<Point>,
     pub(crate) counts: Counts,
+    pub(crate) observed: Observed,
 }
 
 /// The totals of a run, including the points that were dropped.
@@ -76,8 +78,14 @@ impl Trace {
         allowances.map(|allowance| allowance.kind.clone()).collect()
     }
 
-    /// Returns the error for a pinned fault that has not tested anything.
-    pub fn missing_fault(&self, schedule: &Schedule) -> Option<String> {
+    /// Returns the error for a pinned input or fault that has not tested anything.
+    pub fn missing_item(&self, schedule: &Schedule) -> Option<String> {
+        let is_drawn = |name: &str| self.observed.inputs.iter().any(|input| input.name == name);
+        if let Some(name) = schedule.inputs.shrunk.keys().find(|name| !is_drawn(name)) {
+            return Some(format!(
+                "the test did not draw the pinned input {name:?}; search again without the schedule"
+            ));
+        }
         if let Some(index) = self.starts.iter().position(Option::is_none) {
             let fault = &schedule.faults[index];
             return Some(format!(

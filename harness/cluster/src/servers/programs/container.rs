@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use harness_env::Lock;
-use harness_vtime::{Base, Disk, Isolation, Launch, Machine, Root, Store};
+use harness_vtime::{ASSERTIONS, Base, Disk, Isolation, Launch, Machine, Root, Store};
 
 use super::program::Invocation;
 
@@ -192,6 +192,7 @@ impl<'a> Executable<'a> {
             .env("PATH", command.search_path(path))
             .env("HOSTNAME", hostname)
             .env("NO_COLOR", "1")
+            .env(ASSERTIONS.0, ASSERTIONS.1)
             .env("OPENSSL_ia32cap", WITHOUT_RDRAND);
         for (name, value) in &command.variables {
             launch.env(name, value);

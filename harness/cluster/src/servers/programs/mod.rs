@@ -4,12 +4,13 @@
 //! special case for it.
 //!
 //! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
-//! * `driver` executes a program once, and `supervisor` handles its output, signals, `panics` and `start`.
+//! * `driver` executes a program once, and `supervisor` handles its output, signals, `panics`, `assertions` and `start`.
 //! * `exec` passes the commands of probes and hooks to the driver of a pod.
 //! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
 //! * `container` and `prepared` work outside the run: they start processes, and cache prepared disks.
 
+pub(crate) mod assertions;
 mod container;
 mod driver;
 pub(crate) mod drives;

@@ -9,6 +9,7 @@ use harness_env::host::BoxFuture;
 use harness_vtime::{Child, Event, Exit, Host, Incident, Interface, Rest, ansi};
 
 use super::Program;
+use super::assertions::program_assertions;
 use super::driver::Purpose;
 use super::drives::programs;
 use super::panics::Panic;
@@ -219,6 +220,10 @@ impl Host for Supervisor<'_> {
                 "{name} on {owner} has printed more than 1 GiB at once; let it write to a file"
             )),
         }
+    }
+
+    fn report(&mut self, line: &str) {
+        program_assertions().read(line, &self.owner);
     }
 
     fn take_bytes(&mut self, bytes: &[u8]) {

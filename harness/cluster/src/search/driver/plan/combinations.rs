@@ -49,7 +49,7 @@ struct SameThird {
 }
 
 /// Prefers second faults at calls that only the first fault has caused, such as retries and recovery
-/// code. One crash loop at each call comes first.
+/// code, and first faults that have met a rare condition. One crash loop at each call comes first.
 pub(crate) fn pairs(
     baseline: &Trace,
     singles: &[Passed],
@@ -62,7 +62,7 @@ pub(crate) fn pairs(
     let mut looping_calls = BTreeSet::new();
     let mut all = Vec::new();
     let mut crash_loops = Vec::new();
-    for single in singles {
+    for (single, rarity_cost) in singles.iter().zip(rarity_costs(baseline, singles)) {
         let [first] = &single.schedule.faults[..] else { panic!("a single has one fault") };
         let same_recovery = recoveries.next(Recovery {
             action: first.action,
@@ -90,7 +90,7 @@ pub(crate) fn pairs(
             second.cost += action_cost(first.action, &first.moment);
             second.cost +=
                 first.action.traits().pair_cost + second.choice.action.traits().pair_cost;
-            second.cost += u32::from(is_routine);
+            second.cost += u32::from(is_routine) + rarity_cost;
             second.cost += log(same_recovery.max(same_pair));
             all.push(second);
         }
@@ -98,6 +98,20 @@ pub(crate) fn pairs(
     spread_over_victims(&mut all);
     all.extend(crash_loops);
     Plan::cheapest(&mut all, budget, durations)
+}
+
+/// Returns a cost for each run: 0 if it has met the rarest of the conditions that the baseline has not, and 2 more
+/// for each doubling of the runs that share its own rarest one.
+fn rarity_costs(baseline: &Trace, runs: &[Passed]) -> Vec<u32> {
+    let usual = BTreeSet::from_iter(baseline.observed.met());
+    let mut meetings = Counter::default();
+    runs.iter().flat_map(|run| run.trace.observed.met()).for_each(|name| _ = meetings.next(name));
+    let sharing = Vec::from_iter(runs.iter().map(|run| {
+        let rare = run.trace.observed.met().filter(|name| !usual.contains(name));
+        log(rare.map(|name| meetings.get(&name)).min().unwrap_or(runs.len() as u32))
+    }));
+    let fewest = sharing.iter().copied().min().unwrap_or_default();
+    sharing.iter().map(|own| 2 * (own - fewest)).collect()
 }
 
 /// Returns whether a program is killed briefly at a call, and again when it repeats that call.

@@ -23,6 +23,7 @@
 //!
 //! | module | plans |
 //! |---|---|
+//! | `inputs` | other inputs without faults, and which of those runs become baselines |
 //! | `singles` | one fault, from the baseline's points |
 //! | `timeouts` | the same faults with durations that their runs suggest |
 //! | `combinations` | a second and a third fault, from the points of the runs that passed |
@@ -30,6 +31,7 @@
 
 mod candidate;
 pub(super) mod combinations;
+pub(super) mod inputs;
 pub(super) mod random;
 pub(super) mod singles;
 pub(super) mod timeouts;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
+use crate::model::inputs::Inputs;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::{Durations, is_instant, whole_millis};
@@ -12,7 +13,12 @@ use crate::search::shared::trace::Trace;
 const RANDOM_FAULTS_MAX: u64 = 6;
 
 /// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
-pub(crate) fn schedule(baseline: &Trace, durations: Durations, seed: u64) -> Schedule {
+pub(crate) fn schedule(
+    base: &Schedule,
+    baseline: &Trace,
+    durations: Durations,
+    seed: u64,
+) -> Schedule {
     let rng = &mut Rng::from_key(seed);
     let Durations { short, long } = durations;
     let points = &baseline.points;
@@ -49,6 +55,8 @@ pub(crate) fn schedule(baseline: &Trace, durations: Durations, seed: u64) -> Sch
         // The seed itself can choose each other damage.
         damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),
+        // Half of them draw new inputs from their seed.
+        inputs: if seed.is_multiple_of(2) { base.inputs.clone() } else { Inputs::default() },
     }
 }
 

@@ -1,0 +1,120 @@
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+use crate::model::inputs::Shrunk;
+
+fn has_peer(call: &Call) -> bool {
+    matches!(call, Call::WriteTo(_) | Call::ReadFrom(_) | Call::MessageFrom(_))
+}
+
+fn faults() -> impl Strategy<Value = Fault> {
+    let names = || {
+        select(&["a", "on", "after", "containing", "web#2", "db.eu-1"][..]).prop_map(str::to_owned)
+    };
+    let durations = || (0..200_u64).prop_map(|it| Duration::from_millis(it * 250));
+    let calls = prop_oneof![
+        names().prop_map(Call::WriteTo),
+        names().prop_map(Call::ReadFrom),
+        Just(Call::Sync),
+        Just(Call::DuringSync),
+        Just(Call::FileChange),
+        Just(Call::AfterFileChange),
+        Just(Call::Lookup)
+    ];
+    let moments = prop_oneof![
+        durations().prop_map(Moment::Time),
+        (1..200_u32, calls).prop_map(|(nth, call)| Moment::Call(nth, call)),
+        Just(Moment::DuringPrevious),
+    ];
+    let victims = prop_oneof![names(), Just("etcd on etcd-2".to_owned())];
+    let words = select(&["", "COMMIT", "POST for containing"][..]);
+    let files = prop::option::of(select(&["of", "wal/*.log", "."][..]));
+    let places = (victims, names(), moments, any::<[bool; 2]>());
+    (select(Action::ALL), places, words, files, durations()).prop_map(
+        |(action, (victim, peer, moment, [is_incoming, is_sql]), words, file, duration)| {
+            let message = if is_incoming { Call::MessageFrom } else { Call::WriteTo };
+            let at_message = Moment::Call(2, message(peer.clone()));
+            let moment = if action.traits().needs_message { at_message } else { moment };
+            let has_message = matches!(&moment, Moment::Call(_, call) if has_peer(call));
+            let has_file =
+                !has_message && matches!(&moment, Moment::Call(_, call) if *call != Call::Lookup);
+            let words =
+                Vec::from_iter(words.split_whitespace().filter(|_| has_message).map(str::to_owned));
+            Fault {
+                action,
+                victim,
+                peer: action.traits().peer_word.map(|_| peer),
+                moment,
+                words_are_in: if is_sql && !words.is_empty() {
+                    WordsIn::Sql
+                } else {
+                    WordsIn::Bytes
+                },
+                words,
+                file: file.filter(|_| has_file).map(str::to_owned),
+                duration,
+            }
+        },
+    )
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn text_is_read_back_however_it_is_pasted(
+        faults in prop::collection::vec(faults(), 0..4),
+        splits_reads: bool,
+        yields_at_locks: bool,
+        damage in prop::option::of(select(&Damage::ALL[..])),
+        seed: Option<u64>,
+        input_seed: Option<u64>,
+        shrunk in prop::collection::btree_map("seed|input|a b|é-1", any::<(Vec<bool>, Option<u32>)>(), 0..3),
+    ) {
+        let shrunk = shrunk.into_iter().map(|(name, (verdicts, checksum))| (name, Shrunk { verdicts, checksum }));
+        let inputs = Inputs { seed: input_seed, shrunk: shrunk.collect() };
+        let schedule = Schedule { faults, splits_reads, yields_at_locks, damage, seed, inputs };
+        let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
+        for text in [schedule.to_string(), schedule.one_line(), pasted] {
+            prop_assert_eq!(text.parse(), Ok(schedule.clone()));
+        }
+    }
+}
+
+#[test]
+fn error_names_the_invalid_item() {
+    for item in [
+        "",
+        "kill a",
+        "stop a after its 1st sync",
+        "kill a after its 0th sync",
+        "kill a after its 1st sync, for 5",
+        "kill a on",
+        "seed x",
+        "input seed",
+        "input a 8",
+        "input a 0/1",
+        "input a 8/xyz",
+        "input it's 8/1",
+        "partition a after its 1st sync",
+        "kill a after its 1st sync containing COMMIT",
+        "kill a after its 1st read from b containing",
+        "kill a during its 1st change of b",
+        "hold a after its 1st write to b",
+        "hold the 1st message from a from b",
+        "kill the 1st message from a to b",
+        "kill a after its 1st sync of it's",
+    ] {
+        assert_eq!(item.parse::<Schedule>(), Err(InvalidSchedule { item: item.to_owned() }));
+    }
+}
+
+#[test]
+fn ordinals_are_english() {
+    assert_eq!(
+        [1, 2, 3, 4, 11, 22, 113].map(ordinal),
+        ["1st", "2nd", "3rd", "4th", "11th", "22nd", "113th"]
+    );
+}

@@ -1,0 +1,115 @@
+//! Draws an input.
+//!
+//! A run is a process of its own, so the search cannot hold proptest's tree of values. Each run grows that tree
+//! again from the seed, and follows the verdicts of the earlier runs to the next value.
+
+use std::collections::BTreeMap;
+
+use harness_env::Rng;
+use harness_env::rng::derive;
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+
+use crate::model::inputs::{Shrunk, is_valid_name};
+use crate::model::message::shorten;
+use crate::model::observed::Drawn;
+use crate::state::observer::observer;
+use crate::state::report::fail;
+use crate::state::{config, world};
+
+/// A report prints this many characters of an input.
+const SHOWN_MAX: usize = 10_000;
+/// A custom tree may offer known values for ever.
+const STEPS_MAX: usize = 100_000;
+
+#[track_caller]
+pub(crate) fn draw<S: Strategy>(name: &str, strategy: S) -> S::Value {
+    assert!(
+        is_valid_name(name),
+        "a pin cannot name the input {name:?}; use only letters, digits, `_`, `-`, `.` and single spaces"
+    );
+    let is_taken = observer().update(|run| run.inputs.iter().any(|input| input.name == name));
+    assert!(!is_taken, "the test draws the input {name:?} twice; give each input its own name");
+
+    let inputs = config().schedule.as_ref().map(|it| it.inputs.clone()).unwrap_or_default();
+    let rng = &mut Rng::from_key(derive(inputs.seed.unwrap_or(world().seed()), name));
+    let seed = [(); 4].map(|()| rng.bits().to_le_bytes()).concat();
+    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed);
+    let mut tree = match strategy.new_tree(&mut TestRunner::new_with_rng(Config::default(), rng)) {
+        Ok(tree) => tree,
+        Err(reason) => panic!("the strategy of the input {name:?} has no value: {reason}"),
+    };
+    let Shrunk { verdicts, checksum: pinned } =
+        inputs.shrunk.get(name).cloned().unwrap_or_default();
+    let exists = follow(&mut tree, &verdicts);
+    let value = tree.current();
+    let text = format!("{value:?}");
+    let checksum = checksum(&text);
+    observer().update(|run| run.inputs.push(Drawn { name: name.to_owned(), checksum }));
+    observer().show_input(format!("input {name}: {}", shorten(&text, SHOWN_MAX)));
+    if !exists || pinned.is_some_and(|pinned| pinned != checksum) {
+        observer().update(|run| run.lacks_input = true);
+        fail(format!(
+            "the strategy of the input {name:?} no longer produces the pinned value. The strategy, its type or \
+             proptest has changed; search again without the schedule"
+        ));
+    }
+    value
+}
+
+/// Moves to the value that follows the verdicts. Returns false if the tree ends earlier.
+///
+/// A tree often returns to an earlier value, which needs no second run.
+fn follow(tree: &mut impl ValueTree, verdicts: &[bool]) -> bool {
+    let (mut verdicts, mut known) = (verdicts.iter().copied(), BTreeMap::new());
+    for _ in 0..STEPS_MAX {
+        let value = checksum(&format!("{:?}", tree.current()));
+        let Some(fails) = known.get(&value).copied().or_else(|| verdicts.next()) else {
+            return true;
+        };
+        known.insert(value, fails);
+        if !if fails { tree.simplify() } else { tree.complicate() } {
+            break;
+        }
+    }
+    false
+}
+
+/// Hashes a value's `Debug` text. Pins have the result, so it must never change.
+///
+/// The entries between braces are sorted, because a `HashMap` prints them in any order.
+fn checksum(text: &str) -> u32 {
+    // The entries of each open bracket. The last entry is still growing.
+    let mut open = vec![vec![String::new()]];
+    for letter in text.chars() {
+        let piece = match letter {
+            '{' | '[' | '(' => {
+                open.push(vec![String::new()]);
+                continue;
+            }
+            ',' => {
+                open.last_mut().expect("the outermost list stays").push(String::new());
+                continue;
+            }
+            '}' | ']' | ')' if open.len() > 1 => {
+                let entries = open.pop().expect("it is not empty");
+                let mut entries = Vec::from_iter(entries.iter().map(|entry| entry.trim_start()));
+                if letter == '}' {
+                    entries.sort_unstable();
+                }
+                format!("<{}{letter}", entries.join(","))
+            }
+            _ => letter.to_string(),
+        };
+        *open.last_mut().and_then(|list| list.last_mut()).expect("a list has an entry") += &piece;
+    }
+    derive(0, &open.concat().join(",")) as u32
+}
+
+#[test]
+fn checksum_ignores_only_the_order_in_a_map() {
+    assert_eq!(checksum(r#"[{"a": (1, 2), "b": []}]"#), checksum(r#"[{"b": [], "a": (1, 2)}]"#));
+    let texts =
+        ["[1, 2]", "[2, 1]", "[[1], 2]", "[1, [2]]", "{1: 2, 3: 4}", "{1: 4, 3: 2}", "\"])\""];
+    assert_eq!(std::collections::BTreeSet::from(texts.map(checksum)).len(), texts.len());
+}
