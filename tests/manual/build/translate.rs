@@ -89,7 +89,7 @@ fn opening(block: &Block, context: &str) -> String {
     if block.statements().any(|line| line.contains("sim()")) {
         line += "use anatomy_cluster::sim; ";
     } else {
-        line += "let sim: anatomy_cluster::Sim = any(); ";
+        line += "let sim: anatomy_cluster::Sim = crate::stubs::any(); ";
     }
     line += "{ ";
     if block.statements().next().is_some_and(|line| line.starts_with('.')) {

@@ -23,10 +23,10 @@ pub(super) struct Messages {
     pub dropped: usize,
     /// When each direction of a connection was last read.
     pub reads: BTreeMap<Flow, Duration>,
-    /// The number of messages before each fault of chaos.
+    /// The number of messages before each fault of chaos, and before calls that no order explains.
     pub faults: Vec<usize>,
     pub first_fault: Option<Duration>,
-    /// Whether a fault has held one of them.
+    /// Whether a fault has held one of them, or calls have raced.
     pub is_race: bool,
 }
 

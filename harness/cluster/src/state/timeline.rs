@@ -49,6 +49,14 @@ impl Timeline {
         messages.first_fault.get_or_insert(world().now());
     }
 
+    /// Makes the report prefer the statements from an earlier moment on, at which calls began to race.
+    pub fn mark_race(&self, since: Duration) {
+        let messages = &mut *self.messages.borrow_mut();
+        let before = messages.recent.partition_point(|message| message.at < since);
+        messages.faults.push(messages.dropped + before);
+        messages.is_race = true;
+    }
+
     pub fn first_fault(&self) -> Option<Duration> {
         self.messages.borrow().first_fault
     }

@@ -19,6 +19,7 @@ use crate::search::injector::injector;
 use crate::state::observer::observer;
 use crate::state::report::report;
 use crate::state::retry::eventually;
+use crate::state::timeline::timeline;
 use crate::state::world;
 
 /// A client waits this long after an error. Otherwise a short outage would use up all its operations.
@@ -130,7 +131,13 @@ impl<Op: Debug, R: Debug> History<'_, Op, R> {
         let calls = self.calls.borrow();
         match model::check(&calls, &model, &|model, operation| step(model, operation), BUDGET) {
             Verdict::Linearizable => Ok(()),
-            Verdict::NotLinearizable(found) => Err(Error::from(chart(&calls, &found))),
+            Verdict::NotLinearizable(found) => {
+                let culprit = calls[found.culprit].called;
+                let overlaps = |call: &&Call<_, _>| call.returned().is_none_or(|end| end > culprit);
+                let first = found.shown.iter().map(|index| &calls[*index]).find(overlaps);
+                timeline().mark_race(first.map_or(culprit, |call| call.called).at);
+                Err(Error::from(chart(&calls, &found)))
+            }
             Verdict::Unknown => {
                 let unknown = calls.iter().filter(|call| call.returned().is_none()).count();
                 report().add_gap(format!(
