@@ -332,7 +332,7 @@ impl OperatorTest {
         Ok(self)
     }
 
-    /// Disables a general check, such as `end-state` or `storm`. See `docs/operators/faults-and-checks.md` for the
+    /// Disables a general check, such as `end-state` or `storm`. See `docs/operators/command.md` for the
     /// full list.
     ///
     /// # Panics

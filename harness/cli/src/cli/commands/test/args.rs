@@ -25,8 +25,8 @@ Example:
 
 Tutorial: docs/operators/tutorial.md
 Reference: docs/operators/command.md
-Faults and checks: docs/operators/faults-and-checks.md
-Spec changes and upgrades: docs/operators/changes.md";
+Faults and checks: docs/operators/command.md#faults
+Spec changes and upgrades: docs/operators/command.md#spec-changes";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]
