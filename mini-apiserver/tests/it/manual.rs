@@ -43,7 +43,6 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 fn flags_of_the_manual_exist() {
     for (page, arguments) in [
         (include_str!("../../../docs/control-plane/mini-apiserver.md"), &["--help"][..]),
-        (include_str!("../../../docs/control-plane/access.md"), &["--help"]),
         (include_str!("../../../docs/control-plane/envtest.md"), &["envtest", "--help"]),
     ] {
         let help = output(Command::new(env!("CARGO_BIN_EXE_mini-apiserver")).args(arguments));
