@@ -9,7 +9,7 @@ use super::commands::test::args::mark_repeatable;
 use super::programs;
 
 /// The commands under their headings, each with a summary.
-pub const GROUPS: [(&str, &[(&str, &str)]); 4] = [
+const GROUPS: [(&str, &[(&str, &str)]); 4] = [
     (
         "Run a scenario",
         &[

@@ -2,13 +2,11 @@
 //!
 //! A table stands between the lines `<!-- generated: KIND WORDS -->` and `<!-- end -->`:
 //!
-//! * `commands`, `options` (of all commands but `test`) and `options test`
 //! * `keys TABLE [KEY…]`, where a table is a path such as `scenario.workload.journey`, `webhook` or `test.check`
 //! * `actions NAME…`, `faults NAME…` (of operator tests) and `checks`
 //!
 //! Each key, action and fault has to be in some table.
 
-mod commands;
 mod definitions;
 
 use std::collections::BTreeSet;
@@ -58,9 +56,6 @@ fn regenerate(page: &str, name: &Path, missing: &mut BTreeSet<String>) -> String
         let (_, after) = rest.split_once(END).expect(END);
         let words = Vec::from_iter(request.split_whitespace());
         let text = match words[..] {
-            ["commands"] => commands::list(),
-            ["options"] => commands::options(),
-            ["options", "test"] => commands::options_of_test(),
             ["checks"] => definitions::checks(),
             ["keys", path, ref names @ ..] => definitions::keys(path, names, missing),
             ["actions", ref names @ ..] => definitions::actions(names, missing),
@@ -77,7 +72,7 @@ fn regenerate(page: &str, name: &Path, missing: &mut BTreeSet<String>) -> String
 #[test]
 fn tables_of_the_manual_equal_their_definitions() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let whole = ["commands", "options", "options test", "checks"].map(str::to_owned);
+    let whole = ["checks".to_owned()];
     let mut missing = BTreeSet::from_iter(definitions::all().into_iter().chain(whole));
     let mut stale = Vec::new();
     for path in pages(&docs) {
