@@ -72,7 +72,7 @@ jobs:
         run: |
           tar -czf "anatomy-${GITHUB_REF_NAME#v}-linux-$(uname -m).tar.gz" LICENSE \
             -C target/release anatomy mini-apiserver mini-etcd mini-mesh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.system }}
           path: anatomy-*.tar.gz
