@@ -65,7 +65,7 @@ fn main() {
         println!("cargo::rustc-env=CARGO_BIN_EXE_{program}={program}");
     }
 
-    for input in ["README.md", "docs"] {
+    for input in pages::READMES.into_iter().chain(["docs"]) {
         println!("cargo::rerun-if-changed={}", pages::root().join(input).display());
     }
 }

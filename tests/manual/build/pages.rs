@@ -1,7 +1,11 @@
-//! Finds the users' pages: the README, and `docs` without `contributors`.
+//! Finds the users' pages: the READMEs, and `docs` without `contributors`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+/// The pages outside `docs`.
+pub const READMES: [&str; 3] =
+    ["README.md", "harness/cluster/README.md", "harness/testkit/README.md"];
 
 /// Returns the repository's root directory.
 pub fn root() -> PathBuf {
@@ -10,7 +14,7 @@ pub fn root() -> PathBuf {
 
 /// Returns each page's path from the root, and its text.
 pub fn all() -> Vec<(String, String)> {
-    let mut paths = vec!["README.md".to_owned()];
+    let mut paths = Vec::from(READMES.map(str::to_owned));
     collect("docs", &mut paths);
     paths.sort();
     let read = |path: String| {

@@ -242,6 +242,9 @@ fn pages() -> Vec<PathBuf> {
         "CHANGELOG.md",
         "ARCHITECTURE.md",
         "CONTRIBUTING.md",
+        "SECURITY.md",
+        "harness/cluster/README.md",
+        "harness/testkit/README.md",
         ".ci/README.md",
         "tests/README.md",
     ]
