@@ -40,9 +40,8 @@ impl Builder {
         builder.config.schedule = requested.or(builder.config.schedule);
         let mut run = builder.execute(seed, replay_command()(seed), &test)?;
         let tally = Tally::from_iter([&run.transcript.observed]);
-        let is_replay =
-            builder.config.schedule.is_some() || number_from_env::<u64>("ANATOMY_SEED").is_some();
-        if let Some(message) = tally.no_success().filter(|_| !is_replay) {
+        let schedule = builder.config.schedule.clone().unwrap_or_default();
+        if let Some(message) = tally.no_success_in(&schedule) {
             return Err(Failure::new(seed, message, &run.transcript));
         }
         print_unmet(&tally);
@@ -90,8 +89,9 @@ impl Builder {
         let mut effects = runs.iter().filter_map(|run| run.transcript.has_chaos_effect).peekable();
         let is_harmless = effects.peek().is_some() && !effects.any(|has_effect| has_effect);
         let tally = Tally::from_iter(runs.iter().map(|run| &run.transcript.observed));
-        let gap = tally.no_success().or(is_harmless.then(|| inconclusive(NOTHING_INJECTED)));
-        if let Some(message) = gap.or(tally.unmet().map(never_met)).filter(|_| only.is_none()) {
+        let gap =
+            is_harmless.then(|| inconclusive(NOTHING_INJECTED)).or(tally.unmet().map(never_met));
+        if let Some(message) = tally.no_success().or(gap.filter(|_| only.is_none())) {
             return Err(Failure::new(first, message, &runs[0].transcript));
         }
         print_unmet(&tally);

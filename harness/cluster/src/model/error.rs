@@ -30,8 +30,8 @@ impl Error {
     /// Returns the error of a call in a [workload](crate::Sim::workload) that has certainly not taken effect, and
     /// never will. An example is a request that the service has rejected.
     #[track_caller]
-    pub fn no_effect(reason: impl fmt::Display + fmt::Debug) -> Self {
-        Error { had_no_effect: true, ..Error::from(reason) }
+    pub fn no_effect(reason: impl Into<Error>) -> Self {
+        Error { had_no_effect: true, ..reason.into() }
     }
 
     pub(crate) fn had_no_effect(&self) -> bool {

@@ -5,9 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::outcome::inconclusive;
+use super::schedule::Schedule;
 
 /// A summary or a failure names this many conditions.
 const CONDITIONS_SHOWN: usize = 10;
+/// Faults alone can leave fewer calls of one kind without any known outcome.
+const UNKNOWN_CALLS_MAX: usize = 10;
+
+/// The calls by their workload's place in the source, and by the variant of their operation.
+type Workloads = BTreeMap<String, BTreeMap<String, CallCounts>>;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Observed {
@@ -17,8 +23,7 @@ pub(crate) struct Observed {
     pub lacks_input: bool,
     /// Each condition that the run has evaluated, and whether it was ever true.
     pub conditions: BTreeMap<String, bool>,
-    /// `None` without a workload.
-    pub calls: Option<CallCounts>,
+    pub workloads: Workloads,
     /// A hash of each two consecutive calls with their outcomes, without numbers.
     pub patterns: BTreeSet<u64>,
 }
@@ -38,6 +43,21 @@ pub(crate) struct CallCounts {
     pub disturbed: usize,
 }
 
+impl CallCounts {
+    fn plus(self, other: &Self) -> Self {
+        CallCounts {
+            all: self.all + other.all,
+            succeeded: self.succeeded + other.succeeded,
+            without_effect: self.without_effect + other.without_effect,
+            disturbed: self.disturbed + other.disturbed,
+        }
+    }
+
+    fn unknown(self) -> usize {
+        self.all - self.succeeded - self.without_effect
+    }
+}
+
 impl Observed {
     pub fn met(&self) -> impl Iterator<Item = &str> {
         self.conditions.iter().filter(|(_, is_met)| **is_met).map(|(name, _)| name.as_str())
@@ -49,7 +69,7 @@ impl Observed {
 pub(crate) struct Tally {
     /// The number of runs that met each condition.
     conditions: BTreeMap<String, usize>,
-    calls: Option<CallCounts>,
+    workloads: Workloads,
 }
 
 impl Tally {
@@ -57,22 +77,50 @@ impl Tally {
         for (name, is_met) in &run.conditions {
             *self.conditions.entry(name.clone()).or_default() += usize::from(*is_met);
         }
-        if let Some(CallCounts { all, succeeded, without_effect, disturbed }) = run.calls {
-            let total = self.calls.get_or_insert_default();
-            total.all += all;
-            total.succeeded += succeeded;
-            total.without_effect += without_effect;
-            total.disturbed += disturbed;
+        for (place, variants) in &run.workloads {
+            let totals = self.workloads.entry(place.clone()).or_default();
+            for (variant, calls) in variants {
+                let total = totals.entry(variant.clone()).or_default();
+                *total = total.plus(calls);
+            }
         }
     }
 
-    /// Returns the failure of runs whose workloads have tested nothing.
+    fn calls(&self) -> CallCounts {
+        let all = self.workloads.values().flat_map(BTreeMap::values);
+        all.fold(CallCounts::default(), CallCounts::plus)
+    }
+
+    /// Returns the failure of runs in which a workload, or one of its operations, has tested nothing.
     pub fn no_success(&self) -> Option<String> {
-        let calls = self.calls.filter(|calls| calls.succeeded == 0)?.all;
-        Some(inconclusive(&format!(
-            "none of the {calls} calls of the workload succeeded, so any history would pass. Wait until the \
-             service is ready, and check the errors of the calls"
-        )))
+        let problem = self.workloads.iter().find_map(|(place, variants)| {
+            let total = variants.values().fold(CallCounts::default(), CallCounts::plus);
+            if total.all == 0 {
+                return Some(format!("the workload at {place} has no operations"));
+            } else if total.succeeded == 0 {
+                return Some(format!(
+                    "none of the {} calls of the workload at {place} succeeded, so any history would pass. Wait \
+                     until the service is ready, and check the errors of the calls",
+                    total.all
+                ));
+            }
+            let (variant, calls) = variants
+                .iter()
+                .find(|(_, calls)| calls.unknown() == calls.all && calls.all > UNKNOWN_CALLS_MAX)?;
+            Some(format!(
+                "all {} `{variant}` calls of the workload at {place} have an unknown outcome. Check their errors. \
+                 If the service should reject them, return `Error::no_effect`",
+                calls.all
+            ))
+        });
+        problem.map(|problem| inconclusive(&problem))
+    }
+
+    /// As [`Tally::no_success`], for the replay of a schedule. A fix may leave its faults or its shrunk input
+    /// without a successful call.
+    pub fn no_success_in(&self, schedule: &Schedule) -> Option<String> {
+        self.no_success()
+            .filter(|_| schedule.fault_count() == 0 && schedule.inputs.shrunk.is_empty())
     }
 
     /// Names the conditions that no run has met.
@@ -84,8 +132,9 @@ impl Tally {
     /// Returns indented lines, each after a line break.
     pub fn describe(&self) -> String {
         let mut text = String::new();
-        if let Some(CallCounts { all, succeeded, without_effect, disturbed }) = self.calls {
-            let unknown = all - succeeded - without_effect;
+        if !self.workloads.is_empty() {
+            let calls @ CallCounts { all, succeeded, without_effect, disturbed } = self.calls();
+            let unknown = calls.unknown();
             text += &format!(
                 "\n  calls: {all}; overlapping a fault: {disturbed}; succeeded: {succeeded}; without effect: \
                  {without_effect}; unknown: {unknown}"

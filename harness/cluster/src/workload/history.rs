@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
+use std::panic::Location;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -44,10 +45,13 @@ pub struct History<'a, Op, R> {
 }
 
 pub(crate) async fn run<'a, Op: Debug + 'a, R: Debug>(
+    caller: &Location<'_>,
     clients: usize,
     operations: Vec<Op>,
     call: impl AsyncFn(&Op) -> Result<R> + 'a,
 ) -> History<'a, Op, R> {
+    let place = format!("{}:{}", caller.file(), caller.line());
+    observer().update(|run| _ = run.workloads.entry(place.clone()).or_default());
     let call = Rc::new(call);
     let caller = move |operation: Rc<Op>| {
         let call = call.clone();
@@ -62,11 +66,12 @@ pub(crate) async fn run<'a, Op: Debug + 'a, R: Debug>(
     let run_client = async |client| {
         while let Some(operation) = next() {
             let faults = injector().map(|injector| injector.ended_faults());
-            count(|calls| calls.all += 1);
+            let variant = variant(&operation);
+            count(&place, &variant, |calls| calls.all += 1);
             let (index, result) = history.call(client, Rc::new(operation)).await;
             let is_disturbed =
                 injector().zip(faults).is_some_and(|(it, n)| it.started_faults() > n);
-            count(|calls| {
+            count(&place, &variant, |calls| {
                 calls.succeeded += usize::from(result.is_ok());
                 calls.without_effect +=
                     usize::from(result.as_ref().is_err_and(Error::had_no_effect));
@@ -81,14 +86,23 @@ pub(crate) async fn run<'a, Op: Debug + 'a, R: Debug>(
             }
         }
     };
-    count(|_| ());
     join_all((1..=client_count).map(&run_client)).await;
     history.observe_patterns();
     history
 }
 
-fn count(change: impl FnOnce(&mut CallCounts)) {
-    observer().update(|run| change(run.calls.get_or_insert_default()));
+fn count(place: &str, variant: &str, change: impl FnOnce(&mut CallCounts)) {
+    observer().update(|run| {
+        let variants = run.workloads.get_mut(place).expect("its workload has begun");
+        change(variants.entry(variant.to_owned()).or_default());
+    });
+}
+
+/// Returns `Deposit` for `Deposit(5)`, and nothing for a number or a string.
+fn variant(operation: &impl Debug) -> String {
+    let text = format!("{operation:?}");
+    let name = text.split(|letter: char| !letter.is_alphanumeric()).next();
+    name.filter(|name| name.starts_with(char::is_uppercase)).unwrap_or_default().to_owned()
 }
 
 impl<Op: Debug, R: Debug> History<'_, Op, R> {

@@ -251,7 +251,7 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     });
     insta::assert_snapshot!(search, @r"
     no failure in 60 runs
-      reads, writes and syncs in the baseline: 2; fault points without repeats: 3
+      reads, writes and syncs in the baseline: 2; distinct moments for a fault: 3
       single faults: 38 of 48; pairs: 16 of 564; triples: 0 of 0; random schedules: 3
       without faults, but with split reads and yields at locks: 2
       not tried: 558; raise `budget` or ANATOMY_SCHEDULES for more

@@ -108,7 +108,7 @@ fn passing_search_says_what_its_calls_have_met() {
     insta::assert_snapshot!(search, @r"
     no failure in 200 runs
       different inputs: 31; also with faults: 2
-      reads, writes and syncs in the baseline: 18; fault points without repeats: 14
+      reads, writes and syncs in the baseline: 18; distinct moments for a fault: 14
       single faults: 106 of 112; pairs: 46 of 1346; triples: 4 of 8; random schedules: 9
       without faults, but with split reads and yields at locks: 4
       not tried: 1310; raise `budget` or ANATOMY_SCHEDULES for more
@@ -236,9 +236,38 @@ fn workload_without_a_successful_call_is_inconclusive() {
         sim.try_run(test).unwrap_err(),
         sim.try_sweep(0..3, test).unwrap_err(),
         sim.try_search(test).unwrap_err(),
+        sim.clone().schedule("no faults").try_run(test).unwrap_err(),
+        sim.clone().schedule("no faults").try_search(test).unwrap_err(),
     ] {
         assert!(failure.message.starts_with("inconclusive: none of the"), "{failure}");
         assert!(failure.to_string().contains("Read -> unknown (wrong port)"), "{failure}");
+    }
+}
+
+#[test]
+fn working_calls_do_not_hide_a_broken_workload_or_operation() {
+    let only_reads = async |op: &Op| if *op == Op::Read { Ok(0) } else { Err("404".into()) };
+    let verdict = |workloads: [Vec<Op>; 2], is_rejected: bool| {
+        let call = async |op: &Op| match only_reads(op).await {
+            Err(error) if is_rejected => Err(Error::no_effect(error)),
+            result => result,
+        };
+        let run = sim().try_run(async |sim| {
+            sim.workload(1, workloads[0].clone(), &call).await.check(0, step)?;
+            sim.workload(1, workloads[1].clone(), &call).await.check(0, step)
+        });
+        run.map_or_else(|failure| failure.message, |_| "passes".to_owned())
+    };
+    let mixed = |adds| Vec::from_iter(std::iter::repeat_n(Op::Add(1), adds).chain([Op::Read]));
+    for (second, is_rejected, expected) in [
+        (vec![Op::Add(1)], false, "none of the 1 calls of the workload at harness/"),
+        (Vec::new(), false, "has no operations"),
+        (mixed(11), false, "all 11 `Add` calls"),
+        (mixed(11), true, "passes"),
+        (mixed(3), false, "passes"),
+    ] {
+        let found = verdict([vec![Op::Read], second], is_rejected);
+        assert!(found.contains(expected), "{found}");
     }
 }
 
@@ -296,6 +325,7 @@ fn shard_says_what_it_covered_and_only_reports_a_condition() {
     };
     let (has_passed, text) = output("1/4");
     assert!(has_passed && text.contains("shard 1/4;") && text.contains("met `slow`: 0"), "{text}");
+    assert!(output("999/1000").0, "a shard can be left without a fault");
     for wrong in ["4/4", "1", "a/b"] {
         let (has_passed, text) = output(wrong);
         assert!(!has_passed && text.contains("expected I/N with I from 0 to N-1"), "{text}");

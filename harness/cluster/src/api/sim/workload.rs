@@ -39,7 +39,8 @@ impl Sim {
     /// | [`Error::no_effect`](crate::Error::no_effect) | has not taken effect, and never will |
     /// | any other error, such as a timeout | can take effect at any later time, or never |
     ///
-    /// Give `call` a timeout. A test in which no call ever succeeds is inconclusive.
+    /// Give `call` a timeout. The test is inconclusive if no call ever succeeds, or if all calls of one variant of
+    /// `Op` have an unknown outcome.
     ///
     /// # Panics
     /// If there are no clients.
@@ -51,7 +52,7 @@ impl Sim {
         call: impl AsyncFn(&Op) -> Result<R> + 'a,
     ) -> impl Future<Output = History<'a, Op, R>> {
         assert!(clients > 0, "a workload needs at least one client");
-        history::run(clients, Vec::from_iter(operations), call)
+        history::run(std::panic::Location::caller(), clients, Vec::from_iter(operations), call)
     }
 
     /// Says that `condition` should be true in some run, as in `sim.sometimes("a retry", attempts > 1)`.

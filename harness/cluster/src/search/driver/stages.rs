@@ -132,6 +132,7 @@ impl Searcher<'_> {
         let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT })?;
         self.outcome.output = std::mem::take(&mut trial.output);
         trial.failure = trial.failure.or(trial.trace.missing_item(schedule)).or(trial.gap.clone());
+        trial.failure = trial.failure.or(self.outcome.summary.tally.no_success_in(schedule));
         self.report(Kind::Pinned, schedule, trial)
     }
 
@@ -165,9 +166,14 @@ impl Searcher<'_> {
             return self.report(Kind::Unusable, &schedule, trial);
         }
         let summary = &self.outcome.summary;
-        let harmless = (needs_faults && !self.has_injected).then(|| match summary.is_out_of_time {
-            true => inconclusive(OUT_OF_TIME),
-            false => format!("{NOTHING_INJECTED}{}", summary.describe_gaps()),
+        // The faults that have an effect can all belong to other shards.
+        let is_shared =
+            self.task.shard.is_some() && summary.singles.candidates > 0 && !summary.is_out_of_time;
+        let harmless = (needs_faults && !self.has_injected && !is_shared).then(|| {
+            match summary.is_out_of_time {
+                true => inconclusive(OUT_OF_TIME),
+                false => format!("{NOTHING_INJECTED}{}", summary.describe_gaps()),
+            }
         });
         let unmet = summary.tally.unmet().filter(|_| self.task.shard.is_none()).map(never_met);
         let failure = summary.tally.no_success().or(harmless).or(unmet);

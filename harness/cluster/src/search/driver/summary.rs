@@ -83,7 +83,7 @@ impl Search {
             text += &format!("\n  different inputs: {inputs}; also with faults: {baselines}");
         }
         text += &format!(
-            "\n  reads, writes and syncs in the baseline: {calls}; fault points without repeats: {points_without_repeats}\
+            "\n  reads, writes and syncs in the baseline: {calls}; distinct moments for a fault: {points_without_repeats}\
              \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}\
              \n  without faults, but with split reads and yields at locks: {variations}"
         );
