@@ -81,8 +81,21 @@ pub struct Config {
     pub progress_interval: Duration,
     /// Whether to skip all syncs of the disk, so that a power loss can destroy the data.
     pub unsafe_no_fsync: bool,
+    /// The time that requests take beyond what this implementation needs.
+    pub costs: Costs,
     /// The settings that only the program has.
     pub program: ProgramSettings,
+}
+
+/// What requests cost a member, so that a few of them can stand for the load of a large cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Costs {
+    /// The CPU time to apply an entry of the log.
+    pub cpu_per_write: Duration,
+    /// The time that an entry adds to the sync of the log.
+    pub disk_per_write: Duration,
+    /// The CPU time for each key that a range returns.
+    pub cpu_per_key: Duration,
 }
 
 /// The settings that only the command line gives.
@@ -169,6 +182,7 @@ impl Config {
             // etcd 3.2 etcdserver/api/v3rpc/watch.go `progressReportInterval`.
             progress_interval: Duration::from_secs(600),
             unsafe_no_fsync: false,
+            costs: Costs::default(),
             program: ProgramSettings::default(),
         }
     }

@@ -56,7 +56,7 @@ use harness_env::host::BoxFuture;
 use harness_env::{Env, Listener};
 use tokio::sync::mpsc;
 
-pub use config::{Config, InitialState};
+pub use config::{Config, Costs, InitialState};
 pub use error::Error;
 pub use grpc::embedded::{Embedded, EmbeddedWatch};
 pub use rpc_error::RpcError;
@@ -65,7 +65,7 @@ use crate::storage::{Directory, unsynced};
 use endpoint::Endpoint;
 use grpc::embedded::Entrance;
 use grpc::serve::{Offer, Port};
-use node::{Growth, Node};
+use node::{Growth, Load, Node};
 use peer::admission::Admission;
 use shared::{Channels, Shared};
 use slots::Slots;
@@ -189,6 +189,7 @@ async fn run_until(
         applied: started.applied,
         blocked: VecDeque::new(),
         raising_alarm: false,
+        load: Load::of(&env, &shared.config),
     };
     let (client_slots, peer_slots) = Slots::divide(env.descriptors_max());
     for listener in peers {

@@ -111,6 +111,6 @@ impl Api {
     }
 
     fn env_wall(&self) -> i64 {
-        self.wall.wall().unix()
+        self.env.wall().unix()
     }
 }

@@ -51,7 +51,7 @@ impl Entrance {
     /// Lets calls in once the member is ready, until it stops accepting.
     pub async fn serve(self, env: Env, shared: Arc<Shared>) {
         shared.ready.wait(|ready| ready).await;
-        let api = self.0.api.get_or_init(|| Api { shared, wall: env, health: Default::default() });
+        let api = self.0.api.get_or_init(|| Api { shared, env, health: Default::default() });
         self.0.phase.set(Phase::Ready);
         api.shared.stopping.wait(|stopping| stopping).await;
     }

@@ -48,6 +48,10 @@ impl Kv for Api {
             response.header = header(state.store.revision());
             response
         };
+        let cpu = self.shared.config.costs.cpu_per_key * response.kvs.len() as u32;
+        if !cpu.is_zero() {
+            self.env.use_cpu(cpu).await;
+        }
         response.header = self.filled(response.header);
         Ok(Response::new(response))
     }

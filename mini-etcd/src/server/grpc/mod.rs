@@ -38,8 +38,7 @@ const APPLY_GAP_MAX: u64 = 5000;
 #[derive(Clone)]
 pub(super) struct Api {
     shared: Arc<Shared>,
-    /// Provides the wall-clock time.
-    wall: Env,
+    env: Env,
     /// As in etcd, it reports healthy as soon as the member serves.
     health: HealthReporter,
 }

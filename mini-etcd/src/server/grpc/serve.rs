@@ -49,7 +49,7 @@ pub(crate) async fn run(
     connections: Arc<Tasks>,
 ) {
     shared.ready.wait(|ready| ready || offer == Offer::Metrics).await;
-    let api = Arc::new(Api { shared: shared.clone(), wall: env, health: Default::default() });
+    let api = Arc::new(Api { shared: shared.clone(), env, health: Default::default() });
     loop {
         let accepted = tokio::select! {
             biased;
@@ -111,7 +111,7 @@ impl Connection {
     async fn serve(self, stream: Box<dyn Stream>, slot: &mut Slot) -> Result<(), BoxError> {
         let opening = async {
             match &self.tls {
-                Some(tls) => peek(tls.secure(&self.api.wall, stream).await?).await,
+                Some(tls) => peek(tls.secure(&self.api.env, stream).await?).await,
                 None => peek(stream).await,
             }
         };

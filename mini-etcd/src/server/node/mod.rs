@@ -5,6 +5,7 @@ mod committed;
 mod growth;
 mod input;
 mod leader;
+mod load;
 mod snapshot;
 
 use std::collections::VecDeque;
@@ -26,6 +27,7 @@ use crate::storage::Storage;
 use crate::storage::snap::{Draft, Head};
 
 pub(crate) use growth::Growth;
+pub(crate) use load::Load;
 use snapshot::Writing;
 
 /// The maximum number of inputs before the results are written: one sync covers all of them.
@@ -53,6 +55,7 @@ pub(crate) struct Node {
     pub blocked: VecDeque<Input>,
     /// Whether the alarm that this member exceeds its quota has been proposed.
     pub raising_alarm: bool,
+    pub load: Option<Load>,
 }
 
 impl Node {
@@ -109,6 +112,9 @@ impl Node {
     /// Processes one [`Ready`] of the core.
     async fn work(&mut self) -> Result<(), Error> {
         let mut ready = self.raft.ready();
+        if let Some(load) = &mut self.load {
+            load.apply(ready.committed_entries.len()).await;
+        }
         if let Some(soft) = ready.soft_state {
             self.lead(soft);
         }
@@ -152,6 +158,9 @@ impl Node {
             self.storage.commit_snapshot(written).await?;
         }
         let begun = Instant::now();
+        if let Some(load) = &mut self.load {
+            load.save(entries.len()).await;
+        }
         self.storage.wal.save(ready.hard_state.as_ref(), &ready.entries, ready.must_sync).await?;
         if ready.must_sync {
             self.shared.metrics.wal_syncs.add(begun.elapsed());
