@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::manifests::InstalledWorkload;
 use crate::outcome::TimelineEntry;
-use crate::platform::{Profile, Role, Schema};
-use crate::{Action, ChangeAction, Journey, Scenario, Settings};
+use crate::platform::{Profile, Role};
+use crate::{Journey, Scenario, Settings};
 
 /// A call within a journey.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct Hop {
 #[derive(Clone, Debug)]
 pub struct Calls {
     hops: BTreeMap<String, Vec<Hop>>,
-    /// The services of each journey, with their sidecars, route sources and probes' callees, and those that steps add.
+    /// The services of each journey, with their sidecars, route sources, issuers and probes' callees, and those that steps add.
     needs: BTreeMap<String, BTreeSet<String>>,
     /// All services, and whether each can harm journeys that do not call it, as DNS or a user of the API can.
     is_shared: BTreeMap<String, bool>,
@@ -35,13 +35,8 @@ impl Calls {
         let filled = scenario.with_settings(settings);
         let scenario = filled.as_ref().unwrap_or(scenario);
         let profiles = |name: &str| {
-            let later = scenario.steps().filter_map(|step| match &step.action {
-                Action::Change(ChangeAction::Configure(service, keys)) if service == name => {
-                    Some(Profile::of(keys))
-                }
-                _ => None,
-            });
-            Vec::from_iter(later.chain([scenario.platform.profile(name)]))
+            let own = scenario.profiles().filter(|(service, _)| *service == name);
+            Vec::from_iter(own.map(|(_, profile)| profile))
         };
         let needs = |journey: &Journey| {
             let (mut all, mut open) = (BTreeSet::new(), journey.path.clone());
@@ -51,7 +46,8 @@ impl Calls {
                 if all.insert(name.clone()) {
                     let workload = scenario.manifests.workload(&name);
                     open.extend(workload.into_iter().flat_map(|it| it.sidecars.clone()));
-                    open.extend(profiles(&name).into_iter().filter_map(|it| it.routes_from));
+                    let sources = |it: Profile| [it.routes_from, it.certificate_from];
+                    open.extend(profiles(&name).into_iter().flat_map(sources).flatten());
                     open.extend(profiles(&name).into_iter().flat_map(|it| {
                         [it.calls, it.optional_calls, it.readiness_calls, it.liveness_calls]
                             .concat()

@@ -1,4 +1,4 @@
-//! Long-lived connections, circuit breakers and users' retries, in whole runs.
+//! Long-lived connections, circuit breakers, outlier ejection and users' retries, in whole runs.
 
 use harness_scenario::Outcome;
 use harness_scenario::outcome::{Reference, Severity, State, StateKind};
@@ -48,22 +48,22 @@ impl Variant {
     }
 }
 
-fn shop(seconds: u32, keys: &str, steps: &[(u32, &str)]) -> Outcome {
+pub fn shop(seconds: u32, keys: &str, steps: &[(u32, &str)]) -> Outcome {
     let keys = format!("act = [{{ name = 'incident', ends = '+{seconds}s' }}]\n{keys}");
     Variant::of("shop", &keys, steps).run(&[])
 }
 
-fn state(outcome: &Outcome, kind: StateKind) -> Option<&State> {
+pub fn state(outcome: &Outcome, kind: StateKind) -> Option<&State> {
     outcome.states.iter().flatten().find(|it| it.kind == kind)
 }
 
-fn tells(outcome: &Outcome, kind: StateKind) -> bool {
+pub fn tells(outcome: &Outcome, kind: StateKind) -> bool {
     let chains = outcome.accounts.iter().flat_map(|it| &it.chains);
     chains.flat_map(|it| &it.links).any(|it| it.kind == kind.name())
 }
 
 /// Returns when the last failed request ended, or 0.
-fn last_failure(outcome: &Outcome) -> f64 {
+pub fn last_failure(outcome: &Outcome) -> f64 {
     let states = outcome.states.iter().flatten();
     let failures = states.filter(|it| it.kind.class() == StateKind::RequestsFailed.class());
     failures.filter_map(|it| it.end).fold(0.0, f64::max)
@@ -150,6 +150,28 @@ fn open_breaker_outlasts_the_fault_that_it_refers_to() {
     assert_eq!(causes, &[Reference::State(pause)]);
 }
 
+fn failed_requests(outcome: &Outcome) -> u64 {
+    outcome.failures.iter().flat_map(|it| &it.buckets).map(|(_, count)| count).sum()
+}
+
+#[test]
+fn ejection_avoids_a_hung_pod_until_its_time_is_over() {
+    let run = |keys: &str| {
+        let keys = format!("service = [{{ name = 'web', timeout = '1s', {keys} }}]");
+        let steps = [
+            (0, "'surge'\njourney = 'visits'\nrate = 8\nduration = '30s'"),
+            (0, "'pause'\non = 'service api on node-1'\nduration = '30s'"),
+        ];
+        shop(30, &keys, &steps)
+    };
+    let (plain, ejecting) = (run("eject-failures = 'none'"), run("eject-failures = 2"));
+    assert!(4 * failed_requests(&ejecting) < failed_requests(&plain));
+    assert!(last_failure(&ejecting) < 12.0, "{}", last_failure(&ejecting));
+    assert_eq!(state(&ejecting, StateKind::PodsEjected).expect("a state").subject, "api");
+    assert!(!tells(&ejecting, StateKind::PodsEjected), "the ejections did no harm");
+    assert!(last_failure(&run("eject-failures = 2, eject-time = '1s'")) > 20.0);
+}
+
 #[test]
 fn users_retry_a_hung_pod_only_with_a_timeout_and_within_their_patience() {
     let run = |users: &str| {
@@ -172,6 +194,7 @@ fn caller_keys_that_cannot_act_are_reported() {
         ("service = [{ name = 'web', breaker-time = '1s' }]", "web has no `breaker-failures`"),
         ("service = [{ name = 'api', breaker-requests = 1 }]", "api calls no other service"),
         ("service = [{ name = 'web', connection = 'grpc' }]", "per-call, pinned, round-robin"),
+        ("service = [{ name = 'web', eject-share = '50%' }]", "web has no `eject-failures`"),
         ("users.retry-backoff = '1s'", "no effect without `retries`"),
         ("users.timeout = '3s'", "after `patience`"),
         ("users.retries = 11", "from 0 to 10"),

@@ -5,6 +5,7 @@ mod branches;
 mod bystanders;
 mod callers;
 mod cause_graph;
+mod certificates;
 mod claims;
 mod cli;
 mod editors;

@@ -121,6 +121,7 @@ event_kinds! {
     ENDPOINTS_UPDATE_FAILED  "endpoints.update-failed"     HalfHourly ControlPlane Bad
         .shows(Symptom::MeshStale).link();
     ETCD_GROWN               "etcd.grown"                  Always     Operators    Neutral;
+    ETCD_OVERLOADED          "etcd.overloaded"             Series     Etcd         Bad .link();
     ETCD_LEADER              "etcd.leader"                 Always     Etcd         Neutral;
     ETCD_MEMBER_ADDED        "etcd.member.added"           Always     Etcd         Neutral;
     ETCD_READY               "etcd.ready"                  Always     Etcd         Good;
@@ -175,6 +176,11 @@ event_kinds! {
     PROGRAM_WARNING          "program.warning"             Always     Other        Neutral;
     POLICY_ASSUMED           "network-policy.assumed"      Always     Other        Neutral;
     PROGRAM_WROTE            "program.wrote"               Series     Operators    Action;
+    PODS_EJECTED             "service.ejects"              Series     Mesh         Bad;
+    CERTIFICATE_NOT_RENEWED  "certificate.not-renewed"     Series     Mesh         Neutral;
+    CERTIFICATE_MISSING      "certificate.missing"         Series     Mesh         Bad .link();
+    CERTIFICATE_EXPIRED      "certificate.expired"         Series     Mesh         Bad .link();
+    CERTIFICATE_RESTORED     "certificate.restored"        Series     Mesh         Good;
     ROUTES_STREAM_LOST       "routes.stream-lost"          Series     Mesh         Neutral;
     ROUTES_MISSING           "routes.missing"              Series     Mesh         Bad;
     ROUTES_FROZEN            "routes.frozen"               Series     Mesh         Bad .link();

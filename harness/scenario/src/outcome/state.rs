@@ -126,6 +126,9 @@ state_kinds! {
     Retrying            "service.retries"      Harm     "{} retries its calls";
     UsersRetrying       "users.retries"        Harm     "users retry their requests for {}";
     BreakerOpen         "service.breaker-open" Harm     "a circuit breaker rejects calls to {}";
+    PodsEjected         "service.ejects"       Harm     "callers eject {} pods as outliers";
+    CertificateMissing  "certificate.missing"  Harm     "new {} pods get no certificate";
+    CertificateExpired  "certificate.expired"  Harm     "the certificate of {} expires";
     PodsBypassed        "pods-bypassed"        Harm     "long-lived connections bypass ready {} pods";
     StaleConnections    "stale-connections"    Harm     "long-lived connections stay with former {} endpoints";
     ApiLost             "service.api-lost"     Harm     "{} stops serving";
@@ -144,6 +147,7 @@ state_kinds! {
     KubeletThrottled    "kubelet.throttled"    Harm     "the kubelet on {} is at its API rate limit";
     NodeRecreated       "node.recreated"       Harm     "the cloud recreates {}";
     NoQuorum            "no-quorum"            Harm     "{} has no quorum";
+    EtcdOverloaded      "etcd.overloaded"      Harm     "{} is overloaded, and its heartbeats are late";
     NoApiserver         "no-apiserver"         Harm     "no {} is running";
     ApiUnreachable      "api-unreachable"      Harm     "the API load balancer cannot reach any {}";
     NoWrites            "no-writes"            Harm     "no {} write reaches etcd";
@@ -268,7 +272,11 @@ impl State {
             StateKind::PolicyDrops => "the last dropped request to {} times out",
             StateKind::ProxyWithoutRoutes => "all running {} proxies have routes again",
             StateKind::BreakerOpen => "the circuit breaker stops rejecting calls to {}",
-            StateKind::Overloaded => "{} is no longer overloaded",
+            StateKind::PodsEjected => "callers stop ejecting {} pods",
+            StateKind::CertificateMissing | StateKind::CertificateExpired => {
+                "all running {} pods have a valid certificate"
+            }
+            StateKind::Overloaded | StateKind::EtcdOverloaded => "{} is no longer overloaded",
             StateKind::ApiserverOverloaded => "the apiserver on {} is no longer overloaded",
             StateKind::RoutesFrozen => "{} stops using stale routes",
             StateKind::RoutesDropped | StateKind::RoutesMissing => {

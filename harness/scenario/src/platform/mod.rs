@@ -11,6 +11,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::{Action, ChangeAction, Scenario};
 use keys::{
     DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, name, names, one_of, optional,
     schema, size, size_within, switch, time,
@@ -102,6 +103,24 @@ schema! {
         "default-priority" default_priority: Option<u32> = "none", optional(count(0, 1_000_000_000));
         /// The size above which etcd rejects writes until an `etcd-defrag` step.
         "etcd-quota" etcd_quota: u64 = "2Gi", size_within(1 << 20, 2 << 30);
+        /// CPU time per write on each etcd member, which has two cores.
+        "etcd-cpu-per-write" etcd_cpu_per_write: Duration = "0s", time(ZERO, SECOND);
+        /// Disk time per write on each etcd member.
+        "etcd-disk-per-write" etcd_disk_per_write: Duration = "0s", time(ZERO, SECOND);
+        /// CPU time per object that an apiserver reads from an etcd member.
+        "etcd-cpu-per-object" etcd_cpu_per_object: Duration = "0s", time(ZERO, SECOND);
+    }
+}
+
+impl Scenario {
+    /// Returns each service with the keys of its table, and again with those of each `configure` step.
+    pub fn profiles(&self) -> impl Iterator<Item = (&str, Profile)> {
+        let later = self.steps().filter_map(|step| match &step.action {
+            Action::Change(ChangeAction::Configure(service, keys)) => Some((service, keys)),
+            _ => None,
+        });
+        let all = self.platform.services.iter().chain(later);
+        all.map(|(service, keys)| (service.as_str(), Profile::of(keys)))
     }
 }
 

@@ -122,6 +122,14 @@ schema! {
         "breaker-failures" breaker_failures: Option<u32> = "none", optional(count(1, 10_000));
         /// How long it stops. One trial call then closes or reopens the breaker.
         "breaker-time" breaker_time: Duration = "1m", time(MILLISECOND, HOUR);
+        /// The number of consecutive failures after which a pod ejects the one pod that it called.
+        "eject-failures" eject_failures: Option<u32> = "none", optional(count(1, 10_000));
+        /// How long the first ejection lasts. Each further one adds as much, up to 5 minutes.
+        "eject-time" eject_time: Duration = "30s", time(SECOND, HOUR);
+        /// The share of a service's pods that can be ejected together. One pod always can.
+        "eject-share" eject_share: f64 = "10%", share;
+        /// With less than this share of the pods left, calls go to the ejected ones too.
+        "eject-panic" eject_panic: f64 = "50%", share;
         /// Whether each call picks a pod, or stays on long-lived connections as in gRPC.
         "connection" connection: Connection = "per-call", one_of(&CONNECTIONS);
         /// The age at which the caller replaces a long-lived connection, with 10% jitter.
@@ -148,6 +156,11 @@ schema! {
         "api-size" api_size: u64 = "1Ki", size_within(0, 512 << 10);
         /// How long a pod keeps serving without a response from the apiservers. Default: forever.
         "api-grace" api_grace: Option<Duration> = "none", optional(time(10 * SECOND, DAY));
+        /// The service that issues and renews each pod's certificate.
+        "certificate-from" certificate_from: Option<String> = "none", optional(name);
+        /// How long a certificate is valid; `24h` with `certificate-from`. Without that key, a pod
+        /// loads one when it starts, and never renews it.
+        "certificate-lifetime" certificate_lifetime: Option<Duration> = "none", optional(time(MINUTE, 10 * DAY));
         /// The service that streams routes to each pod. With `none`, a pod uses its worker's routes.
         "routes-from" routes_from: Option<String> = "none", optional(name);
         /// The destination services that use these routes. Default: all.
@@ -165,6 +178,11 @@ impl Profile {
     /// Whether the service `name` books each request. Without the key, the two ledgers of the bank do.
     pub fn books_as(&self, name: &str) -> bool {
         self.books.unwrap_or(["ledger", "prepaid-ledger"].contains(&name))
+    }
+
+    /// Returns the lifetime of a pod's certificate, if it has one. The default is that of Linkerd.
+    pub fn certificate(&self) -> Option<Duration> {
+        self.certificate_lifetime.or(self.certificate_from.as_ref().map(|_| DAY))
     }
 
     /// Returns the CPU and the memory that a pod reserves. As in Kubernetes, a limit is the default.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Nodes, Profile, Schema};
-use crate::{Action, ChangeAction, Scenario};
+use super::{Nodes, Profile};
+use crate::Scenario;
 
 /// How a pod or a worker takes its routes from another service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,13 +42,8 @@ impl_route_stream!(Profile, Nodes);
 impl Scenario {
     /// Returns the services that a table or a step names in `routes-from`.
     pub fn route_sources(&self) -> BTreeSet<String> {
-        let later = self.steps().filter_map(|step| match &step.action {
-            Action::Change(ChangeAction::Configure(_, keys)) => Some(keys),
-            _ => None,
-        });
-        let tables = self.platform.services.values().chain(later);
         let of_nodes = self.platform.nodes.as_ref().and_then(|it| it.routes_from.clone());
-        tables.filter_map(|keys| Profile::of(keys).routes_from).chain(of_nodes).collect()
+        self.profiles().filter_map(|(_, it)| it.routes_from).chain(of_nodes).collect()
     }
 
     /// Whether a service is a DaemonSet.

@@ -11,6 +11,7 @@ mod acts;
 mod arguments;
 mod causes;
 mod cel_comments;
+mod certificates;
 mod client;
 mod commands;
 mod constraint;

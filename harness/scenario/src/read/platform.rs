@@ -95,8 +95,11 @@ fn check_prerequisites(file: &File, scenario: &Scenario) -> Result<(), Problem> 
                 "a [nodes] table: without it, every pod fits"
             }
             "retry-backoff" | "retry-budget" if !has_retries => "`retries`",
-            "connection" if scenario.has_mesh() => {
+            "connection" | "eject-failures" if scenario.has_mesh() => {
                 "`manifests`: the built-in mesh balances every call, and `manifests = []` turns it off"
+            }
+            "certificate-from" | "certificate-lifetime" if scenario.has_mesh() => {
+                "`manifests`: the built-in mesh has no TLS, and `manifests = []` turns it off"
             }
             "api-count" | "api-interval" | "api-size" if !has_api_request => "`api-request`",
             _ if !has_dns && (key.starts_with("dns-") || key == "keepalive") => {

@@ -133,6 +133,7 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
     limits::check_totals(file, &scenario)?;
     services::check(file, &scenario)?;
     super::route_streams::check(file, &scenario)?;
+    super::certificates::check(file, &scenario)?;
     super::object_names::check(file, &scenario)?;
     Ok(scenario)
 }

@@ -15,7 +15,7 @@ use crate::platform::{Profile, Role, Schema};
 use crate::{Action, EntryPoint, Scenario, Source, escape, placeholder, text_file};
 
 /// The keys for calls to the next service.
-const OF_CALLS: [&str; 14] = [
+const OF_CALLS: [&str; 18] = [
     "timeout",
     "retries",
     "retry-backoff",
@@ -23,6 +23,10 @@ const OF_CALLS: [&str; 14] = [
     "breaker-requests",
     "breaker-failures",
     "breaker-time",
+    "eject-failures",
+    "eject-time",
+    "eject-share",
+    "eject-panic",
     "connection",
     "connection-age",
     "keepalive",
@@ -120,7 +124,8 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
     let sets = configured.filter_map(|step| Some(step.set.as_ref()?.get_ref()));
     let written = sets.chain(file.service.iter().map(|service| &service.keys));
     let has_calls = CALLS.iter().any(|key| written.clone().any(|keys| keys.contains_key(*key)));
-    let sources = scenario.route_sources();
+    let mut sources = scenario.route_sources();
+    sources.extend(scenario.profiles().filter_map(|(_, it)| it.certificate_from));
     for name in scenario.services.iter().map(|service| &service.name) {
         let own = file.service.iter().filter(|service| service.name.get_ref() == name);
         let tables = own.map(|service| &service.keys).chain(changes(file, "configure", name));
@@ -166,6 +171,9 @@ fn services(file: &File, scenario: &Scenario) -> Vec<Warning> {
                 }
                 "breaker-time" if !has("breaker-failures") => {
                     format!("has no effect: {name} has no `breaker-failures`")
+                }
+                "eject-time" | "eject-share" | "eject-panic" if !has("eject-failures") => {
+                    format!("has no effect: {name} has no `eject-failures`")
                 }
                 "connection-age" if !has("connection") => {
                     format!("has no effect: {name} has no `connection`")

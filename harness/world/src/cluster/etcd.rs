@@ -17,7 +17,7 @@ use harness_env::{Env, Lock};
 use harness_sim::{Process, World};
 use mini_etcd::Profile;
 use mini_etcd::client::{self, Client, Generation};
-use mini_etcd::server::{self, InitialState};
+use mini_etcd::server::{self, Costs, InitialState};
 use tokio::time::{sleep, timeout};
 
 use crate::base::retry::{OPERATOR_PATIENCE, RETRY_LIMIT, given_up, retry};
@@ -26,6 +26,7 @@ use crate::base::unit::{Program, Unit, program, stop_requested};
 use crate::base::wording::log_no_effect;
 use crate::programs::Programs;
 use harness_scenario::Action;
+use harness_scenario::platform::ControlPlane;
 
 /// The pause between two members of a rolling operation. The strict reconfiguration check wants all
 /// members connected for 5 s; the staff also look at their dashboards.
@@ -303,6 +304,15 @@ impl Etcd {
         self.await_serving(env, n).await?;
         sleep(MEMBER_PAUSE).await;
         Ok(())
+    }
+}
+
+/// Returns what requests cost a member with these keys.
+pub(crate) fn costs(keys: &ControlPlane) -> Costs {
+    Costs {
+        cpu_per_write: keys.etcd_cpu_per_write,
+        disk_per_write: keys.etcd_disk_per_write,
+        cpu_per_key: keys.etcd_cpu_per_object,
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness_env::Lock;
 use harness_scenario::platform::{self, Schema};
-use harness_scenario::{Action, Request, RunError, Scenario};
+use harness_scenario::{Action, ChangeAction, Request, RunError, Scenario};
 use harness_sim::{Event, World};
 use mini_apiserver::Version;
 use mini_apiserver::cluster::Description;
@@ -23,7 +23,7 @@ use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
 use crate::cluster::downtimes::{Apiservers, Downtimes};
 use crate::cluster::edge_balancer::EdgeBalancer;
-use crate::cluster::etcd::Etcd;
+use crate::cluster::etcd::{self, Etcd};
 use crate::cluster::etcd_clients::{self, Certificates};
 use crate::cluster::leases::Leases;
 use crate::cluster::{cloud, nodes, real_masters};
@@ -81,6 +81,10 @@ async fn run_cluster(
     let mesh = scenario.version(settings, "linkerd").to_owned();
     let leaders = Leaders::default();
     let real_etcd = real.as_ref().and_then(|it| it.of_members(&leaders));
+    if real_etcd.is_some() && has_etcd_costs(scenario) {
+        let why = "the keys `etcd-cpu-*` and `etcd-disk-*` need the simulated etcd; remove --program etcd";
+        return Err(RunError::CannotRun(why.to_owned()));
+    }
     let certificates = Certificates::of(request, &topology.etcd)?;
     let keys = Arc::new(Lock::new(scenario.platform.control_plane.clone()));
     let configure = {
@@ -90,7 +94,8 @@ async fn run_cluster(
             config.pre_vote = has_pre_vote;
             config.observer = Some(leaders.on(&config.name));
             certificates.install(config);
-            config.quota_bytes = Some(platform::ControlPlane::of(&keys.lock()).etcd_quota);
+            let keys = platform::ControlPlane::of(&keys.lock());
+            (config.quota_bytes, config.costs) = (Some(keys.etcd_quota), etcd::costs(&keys));
         })
     };
     let etcd = Arc::new(Etcd::start(world, &topology.etcd, members, profile, configure, real_etcd));
@@ -235,6 +240,15 @@ async fn run_cluster(
         inspection.inspect(request, programs).await;
     }
     Ok(state)
+}
+
+fn has_etcd_costs(scenario: &Scenario) -> bool {
+    let later = scenario.steps().filter_map(|step| match &step.action {
+        Action::Change(ChangeAction::ConfigureControlPlane(keys)) => Some(keys),
+        _ => None,
+    });
+    let mut all = later.chain([&scenario.platform.control_plane]);
+    all.any(|keys| etcd::costs(&Schema::of(keys)) != server::Costs::default())
 }
 
 /// Adds the requests of the journeys and the results of the checkers to a finished run.

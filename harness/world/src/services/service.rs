@@ -8,6 +8,7 @@
 //! | `POST /<journey>` with a [`Request`] | a [`Reply`]: 200 success, 502 or 504 a later service failed, 503 not booked |
 //! | `GET /healthz` | 200 as long as the program runs |
 //! | `GET /.goaway` | 200 after `SIGTERM`, which ends a long-lived connection |
+//! | `POST /.handshake`, `POST /.certificate` | see [`certificates`] |
 //! | `GET /metrics` | requests by journey and outcome, of the journeys that begin here |
 //! | any with a `Forwarded`, from a real proxy | as for the journey; 404 if its path leads to another service |
 //! | any other, in a scenario with real programs | a [`Reply`] after the work and the calls of a request |
@@ -23,18 +24,20 @@ use super::network::routes::{self, Routes, ServicePort};
 use super::payments::database;
 use super::payments::payment::{Booking, Reply, Request};
 use super::pods::breaker::{Breakers, Rejection};
+use super::pods::certificates::{self, ISSUE_PATH};
 use super::pods::channels::{Channels, GOAWAY_PATH};
 use super::pods::container::{Container, WorkError};
+use super::pods::outliers::{Avoided, Outliers, Selection};
 use super::pods::real_call::Forwarded;
 use super::pods::real_pods::RealPods;
 use super::pods::resolver::Resolver;
 use super::pods::retries::Retries;
 use crate::base::http::{
-    Answer, Client, IncomingRequest, OutgoingRequest, RequestError, listen, to_json,
+    Answer, Client, HANDSHAKE_PATH, IncomingRequest, OutgoingRequest, RequestError, listen, to_json,
 };
 use crate::record::telemetry::{DATABASE, FailureKind, Trace};
 use harness_scenario::Workload;
-use harness_scenario::outcome::{FailurePlace, FailureReason};
+use harness_scenario::outcome::{FailurePlace, FailureReason, StateKind};
 
 /// The timeout of a booking: the default `Timeout` of gocql, the Go client of Cassandra.
 const DATABASE_TIMEOUT: Duration = Duration::from_millis(600);
@@ -61,6 +64,7 @@ pub(crate) struct Pod {
     resolver: Arc<Resolver>,
     retries: Retries,
     breakers: Option<Breakers>,
+    outliers: Option<Outliers>,
     channels: Option<Channels>,
     config: ServiceConfig,
     client: Client,
@@ -80,7 +84,9 @@ pub(crate) async fn run(container: Arc<Container>, config: ServiceConfig) -> Res
         let pod = pod.clone();
         async move { pod.answer(incoming).await }
     };
-    let cost = |path: &str| u32::from(!["/healthz", "/metrics", GOAWAY_PATH].contains(&path));
+    let cost = |path: &str| {
+        u32::from(!["/healthz", "/metrics", GOAWAY_PATH, HANDSHAKE_PATH].contains(&path))
+    };
     container.serve(&tasks, listener, answer, cost).await;
     Ok(())
 }
@@ -95,7 +101,8 @@ impl Pod {
             (Resolver::new(&container, config.proxy), Retries::new(&container));
         let breakers = Breakers::of(&container.profile);
         let channels = Channels::of(&container);
-        Pod { container, resolver, retries, breakers, channels, config, client, metrics }
+        let outliers = Outliers::of(&container.profile);
+        Pod { container, resolver, retries, breakers, outliers, channels, config, client, metrics }
     }
 
     /// Answers a probe: does the work of a request, and calls `services`.
@@ -136,6 +143,12 @@ impl Pod {
             (&Method::GET, GOAWAY_PATH) => {
                 drop(self.container.is_stopping.subscribe().wait_for(|it| *it).await);
                 Answer::text(StatusCode::OK, "")
+            }
+            (&Method::POST, HANDSHAKE_PATH) => {
+                certificates::accept(&self.container, incoming.body.clone())
+            }
+            (&Method::POST, ISSUE_PATH) => {
+                Box::pin(certificates::issue(&self.container, &incoming.body)).await
             }
             _ if real.is_some() && !is_journey() => {
                 self.reply(Box::pin(self.handle(self.untraced())).await)
@@ -264,7 +277,14 @@ impl Pod {
     async fn attempt(&self, next: &str, request: &Request) -> Result<(), (StatusCode, String)> {
         let admitted = self.breakers.as_ref().map(|it| it.admit(next, &request.id)).transpose();
         let permit = admitted.map_err(|rejection| self.reject(next, request, rejection))?;
-        self.call_next(next, request).await?;
+        let mut selection = self.container.selection(self.outliers.as_ref());
+        let result = self.call_next(next, request, &mut selection).await;
+        if let Some((outliers, pod)) = self.outliers.as_ref().zip(selection.pod)
+            && let Some(time) = outliers.record(next, pod, &request.id, result.is_ok())
+        {
+            self.container.report_ejection(next, time);
+        }
+        result?;
         if let Some(permit) = permit {
             permit.succeed();
         }
@@ -281,7 +301,12 @@ impl Pod {
         (StatusCode::SERVICE_UNAVAILABLE, format!("{next}: the circuit breaker is open"))
     }
 
-    async fn call_next(&self, next: &str, request: &Request) -> Result<(), (StatusCode, String)> {
+    async fn call_next(
+        &self,
+        next: &str,
+        request: &Request,
+        selection: &mut Selection<'_>,
+    ) -> Result<(), (StatusCode, String)> {
         let (trace, env) = (Trace(&request.id), &self.container.env);
         let from = tokio::time::Instant::now();
         trace.heads_for(Some(env), FailurePlace::Proxy, next);
@@ -289,7 +314,7 @@ impl Pod {
         let port = routes.map_or(ServicePort::Http(0), |it| it.port_of(&request.journey, next));
         let channels = self.channels.as_ref();
         let connected = channels.and_then(|it| it.pick(next));
-        let routed = match self.container.route(next, port, self.config.proxy) {
+        let routed = match self.container.route(next, port, self.config.proxy, selection) {
             // An open connection needs no endpoint, but its packets can still be dropped.
             dropped @ Err((FailureReason::TimedOut, ..)) => dropped,
             picked => connected.map_or(picked, Ok),
@@ -297,6 +322,13 @@ impl Pod {
         let target =
             routed.as_ref().ok().filter(|_| self.container.routes.is_some()).map(SocketAddr::ip);
         trace.calls((&self.config.name, &env.identity().machine), next, target);
+        if let Some(peer) = connected {
+            selection.pod = Some(peer.ip());
+        } else if let Some(Avoided { ejected, all, blocker }) = selection.avoided.take() {
+            let detail = format_args!("in {}: {ejected} of {all}", self.config.name);
+            self.container.note_about(StateKind::PodsEjected, next, detail);
+            trace.is_hindered_by(blocker);
+        }
         let to = match routed {
             Ok(to) => to,
             Err((reason, kind, detail)) => {
@@ -315,6 +347,8 @@ impl Pod {
             trace.classify(kind);
         };
         sends();
+        // The calls of an open channel stand for streams of its connection, which has had its handshake.
+        let is_secure = connected.is_none() && routes.is_some_and(|it| it.has_certificates(next));
         let look_up = async {
             if connected.is_some() {
                 return Ok(());
@@ -325,7 +359,7 @@ impl Pod {
                 trace.heads_for(Some(env), FailurePlace::Proxy, next);
                 sends();
             }
-            if let Some(channels) = channels {
+            if let Some(channels) = channels.filter(|_| !is_secure) {
                 channels.open(next, to);
             }
             Ok(())
@@ -339,7 +373,15 @@ impl Pod {
                     OutgoingRequest { method: Method::POST, to, host: next, path, body, within };
                 let reuses = self.container.profile.has_keepalive && channels.is_none();
                 let pending = channels.map(|it| it.watch(next, to));
-                let answer = self.client.send_after(look_up, reuses, outgoing).await;
+                let greeting = is_secure.then(|| certificates::greeting(&self.container));
+                let client = self.client.with_handshake(greeting);
+                let answer = match channels.filter(|_| is_secure) {
+                    Some(channels) => {
+                        let open = || channels.open(next, to);
+                        Box::pin(client.send_anew(look_up, outgoing, open)).await
+                    }
+                    None => client.send_after(look_up, reuses, outgoing).await,
+                };
                 if let Some(pending) = pending.filter(|_| answer.is_ok()) {
                     pending.disarm();
                 }

@@ -12,11 +12,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use harness_env::Env;
 use harness_http::{Connection, Pool};
-use http::{HeaderValue, Method, Request, header};
+use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{Answer, BODY_BYTES_MAX};
 
+/// The first request on a new connection goes to this path, in place of a TLS handshake.
+pub(crate) const HANDSHAKE_PATH: &str = "/.handshake";
 const IDLE_MAX: usize = 2;
 const IDLE_TIME: Duration = Duration::from_secs(90);
 
@@ -32,6 +34,9 @@ pub enum RequestError {
     /// The connection ended before the response was complete, or the response was invalid.
     #[error("{0}: {1}")]
     Broken(SocketAddr, String),
+    /// The server has refused the handshake of a new connection.
+    #[error("{0}")]
+    Handshake(String),
     /// The name of the service could not be resolved.
     #[error("{0}")]
     Unresolved(String),
@@ -59,17 +64,24 @@ pub struct OutgoingRequest<'a> {
 pub struct Client {
     pool: Pool,
     keeps_alive: bool,
+    /// The body of the handshake, if new connections begin with one.
+    greeting: Option<Bytes>,
 }
 
 impl Client {
     /// A client that reuses connections.
     pub fn new(env: &Env) -> Self {
-        Client { pool: Pool::new(env, IDLE_MAX, IDLE_TIME), keeps_alive: true }
+        Client { pool: Pool::new(env, IDLE_MAX, IDLE_TIME), keeps_alive: true, greeting: None }
     }
 
     /// A client that asks the server to close each connection with its response (`DisableKeepAlives`).
     pub fn without_keep_alive(env: &Env) -> Self {
-        Client { pool: Pool::new(env, 0, IDLE_TIME), keeps_alive: false }
+        Client { pool: Pool::new(env, 0, IDLE_TIME), keeps_alive: false, greeting: None }
+    }
+
+    /// Returns a client with the same connections. With a `greeting`, its new ones begin with a handshake.
+    pub(crate) fn with_handshake(&self, greeting: Option<Bytes>) -> Self {
+        Client { greeting, ..self.clone() }
     }
 
     /// Sends a request and reads the response, whatever its status is.
@@ -108,10 +120,10 @@ impl Client {
         outgoing: OutgoingRequest<'_>,
         connected: impl FnOnce(),
     ) -> Result<Answer, RequestError> {
-        let OutgoingRequest { to, within, .. } = outgoing;
+        let within = outgoing.within;
         let exchange = async {
             look_up.await.map_err(RequestError::Unresolved)?;
-            let fresh = self.pool.connect(to).await.map_err(|e| RequestError::Connect(to, e))?;
+            let fresh = self.connect(&outgoing).await?;
             connected();
             exchange_on(fresh, &outgoing, false).await
         };
@@ -146,17 +158,37 @@ impl Client {
         {
             return Ok(answer);
         }
-        let fresh = self
-            .pool
-            .connect(outgoing.to)
-            .await
-            .map_err(|e| RequestError::Connect(outgoing.to, e))?;
-        exchange_on(fresh, outgoing, self.keeps_alive).await
+        exchange_on(self.connect(outgoing).await?, outgoing, self.keeps_alive).await
+    }
+
+    async fn connect(&self, outgoing: &OutgoingRequest<'_>) -> Result<Connection, RequestError> {
+        let to = outgoing.to;
+        let mut fresh = self.pool.connect(to).await.map_err(|e| RequestError::Connect(to, e))?;
+        if let Some(body) = self.greeting.clone() {
+            let (method, path) = (Method::POST, HANDSHAKE_PATH);
+            let handshake = OutgoingRequest { method, path, body, ..*outgoing };
+            let answer = Box::pin(round_trip(&mut fresh, &handshake, true)).await?;
+            if answer.status != StatusCode::OK {
+                return Err(RequestError::Handshake(String::from_utf8_lossy(&answer.body).into()));
+            }
+            fresh.sender.ready().await.map_err(|e| RequestError::Broken(to, e.to_string()))?;
+        }
+        Ok(fresh)
     }
 }
 
 async fn exchange_on(
     mut on: Connection,
+    outgoing: &OutgoingRequest<'_>,
+    keeps_alive: bool,
+) -> Result<Answer, RequestError> {
+    let answer = round_trip(&mut on, outgoing, keeps_alive).await?;
+    on.release();
+    Ok(answer)
+}
+
+async fn round_trip(
+    on: &mut Connection,
     outgoing: &OutgoingRequest<'_>,
     keeps_alive: bool,
 ) -> Result<Answer, RequestError> {
@@ -174,6 +206,5 @@ async fn exchange_on(
     let (head, body) = answer.into_parts();
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
     let body = body.map_err(|e| broken(e.to_string()))?.to_bytes();
-    on.release();
     Ok(Answer { status: head.status, body })
 }

@@ -8,6 +8,7 @@ use http::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) use client::HANDSHAKE_PATH;
 pub use client::{Client, OutgoingRequest, RequestError};
 pub(crate) use server::serve_with_backlog;
 pub use server::{IncomingRequest, listen, serve};

@@ -1,4 +1,4 @@
-//! Links failed requests to their caller's circuit breaker and long-lived connections.
+//! Links failed requests to their caller's circuit breaker, ejections and long-lived connections.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,9 @@ use harness_scenario::outcome::StateKind as Kind;
 use super::Run;
 use super::facts::Id;
 use crate::record::telemetry::{Hop, Miss, Note};
+
+/// The kinds in which earlier failures keep a caller's requests from pods.
+const HINDRANCES: [Kind; 2] = [Kind::BreakerOpen, Kind::PodsEjected];
 
 /// Whether a note only says that connections bypass pods that nobody needs. A pinned connection always does.
 pub(super) fn is_harmless_bypass(note: &Note, all: &[Note]) -> bool {
@@ -51,8 +54,15 @@ impl Run<'_> {
         }
     }
 
-    /// Gives each breaker the causes of the failed requests that opened or filled it.
-    pub(super) fn link_breakers(&mut self) {
+    /// Returns the ejections that sent a failed call to one of fewer pods, if that pod was overloaded.
+    pub(super) fn ejections(&self, miss: &Miss, causes: &[Id]) -> Vec<Id> {
+        let is_overloaded = causes.iter().any(|id| self.facts[*id].kind == Kind::Overloaded);
+        let hop = miss.hop.as_ref().filter(|hop| is_overloaded && hop.blocker.is_some());
+        hop.map(|hop| self.at_caller(Kind::PodsEjected, hop)).unwrap_or_default()
+    }
+
+    /// Gives each breaker and each ejection the causes of the failed requests that led to it.
+    pub(super) fn link_hindrances(&mut self) {
         let misses = self.records.misses;
         let requests = misses.iter().zip(&self.facts.requests);
         let by_id = requests.filter_map(|(miss, id)| Some((&miss.hop.as_ref()?.request, *id)));
@@ -62,10 +72,10 @@ impl Run<'_> {
             let mut causes = self.facts[*blocker].causes.clone();
             // The blocker's own retry can have been rejected too.
             causes.retain(|id| {
-                self.facts[*id].kind != Kind::BreakerOpen || self.facts[*id].subject != hop.callee
+                !HINDRANCES.contains(&self.facts[*id].kind) || self.facts[*id].subject != hop.callee
             });
-            for breaker in self.at_caller(Kind::BreakerOpen, hop) {
-                let known = &mut self.facts.all[breaker].causes;
+            for hindrance in HINDRANCES.map(|kind| self.at_caller(kind, hop)).concat() {
+                let known = &mut self.facts.all[hindrance].causes;
                 known.extend(&causes);
                 known.sort_unstable();
                 known.dedup();

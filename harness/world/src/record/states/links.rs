@@ -127,6 +127,8 @@ impl Run<'_> {
             Kind::RoutesFrozen | Kind::RoutesDropped | Kind::RoutesMissing => {
                 self.lost_stream(fact)
             }
+            Kind::CertificateMissing | Kind::CertificateExpired => self.failing_issuer(fact),
+            Kind::LeaderElected if subject == "etcd" => self.slow_etcd(start),
             Kind::RuleTriggered => self.trigger(fact, &self.facts[id + 1]),
             _ => Vec::new(),
         }
@@ -159,8 +161,11 @@ impl Run<'_> {
             Kind::Unschedulable => self.obstacles(fact, pod),
             Kind::Starting => self.cut_off(node, "kubelet", at).otherwise(|| {
                 let throttled = self.facts.of(&[Kind::KubeletThrottled], node, (at, fact.end));
-                own(&[Kind::RoutesMissing, Kind::ProbeKills], (at, fact.end))
-                    .otherwise(|| throttled)
+                own(
+                    &[Kind::RoutesMissing, Kind::CertificateMissing, Kind::ProbeKills],
+                    (at, fact.end),
+                )
+                .otherwise(|| throttled)
             }),
             Kind::MountFailing => hung("secrets")
                 .otherwise(|| hung("configmaps"))
@@ -178,7 +183,8 @@ self.acts_on(step, node)
             Kind::BackOff | Kind::Restarted => exit(),
             Kind::NotReady if !fact.detail.is_empty() => probe(profile().readiness_calls),
             Kind::NotReady => {
-                [lost().otherwise(exit), own(&[Kind::RoutesMissing], (at, fact.end))].concat()
+                let lacks = [Kind::RoutesMissing, Kind::CertificateMissing];
+                [lost().otherwise(exit), own(&lacks, (at, fact.end))].concat()
             }
             Kind::ProbeKills => probe(profile().liveness_calls),
             Kind::ApiLost => self.api_down((node, &self.kinds_of("", Some(n))), start),
@@ -194,7 +200,10 @@ self.acts_on(step, node)
                 let blocked = blocked.otherwise(|| self.halted("kube-controller-manager", at));
                 [blocked, own(&REMOVALS, start)].concat()
             }
-            Kind::NotServing | Kind::ProxyWithoutRoutes | Kind::RoutesMissing => {
+            Kind::NotServing
+            | Kind::ProxyWithoutRoutes
+            | Kind::RoutesMissing
+            | Kind::CertificateMissing => {
                 self.last_exit(n, (pod.created(), at)).otherwise(|| self.origin(pod))
             }
             _ => Vec::new(),
@@ -325,7 +334,12 @@ self.acts_on(step, node)
     }
 
     /// Returns why a caller can reach no pod of a service; nothing if it can reach one.
-    fn unavailable(&self, service: &str, caller: (&str, &[Programs]), at: f64) -> Vec<Id> {
+    pub(super) fn unavailable(
+        &self,
+        service: &str,
+        caller: (&str, &[Programs]),
+        at: f64,
+    ) -> Vec<Id> {
         let pods = self.listed(service, at).into_iter();
         let silent = || if_all(pods.map(|n| self.unreachable(n, caller, (at, at), OPEN)));
         self.without_endpoints(service, (at, at)).otherwise(silent)
@@ -372,12 +386,20 @@ self.acts_on(step, node)
                         .otherwise(|| self.facts.of(&[Kind::ApiserverOverloaded], master, period))
                 }))
             })
+            .otherwise(|| self.slow_etcd(period))
+    }
+
+    /// Returns the overload of etcd within a period.
+    pub(super) fn slow_etcd(&self, period: Period) -> Vec<Id> {
+        self.facts.find(&[Kind::EtcdOverloaded], period, |_| true)
     }
 
     /// Returns why no instance of a controller works.
     fn halted(&self, program: &str, at: f64) -> Vec<Id> {
         let unable = [Kind::NoQuorum, Kind::NoApiserver, Kind::NoWrites];
-        self.all_down(program, at).otherwise(|| self.facts.find(&unable, (at, at), |_| true))
+        self.all_down(program, at)
+            .otherwise(|| self.facts.find(&unable, (at, at), |_| true))
+            .otherwise(|| self.slow_etcd((at, at)))
     }
 }
 

@@ -6,11 +6,12 @@
 //! * `objects`: the history of API objects, decoded from etcd's log
 //! * `facts`: states per pod or process, which are merged per service at the end
 //! * `steps`, `processes`, `cluster`, `reports`: the facts in each kind of record
-//! * `links`, `triggers`, `requests` and `callers`: the causes of facts, rule triggers and failed requests
+//! * `links`, `triggers`, `requests`, `callers` and `certificates`: the causes of facts, rule triggers and failed requests
 //! * `accounts`: the chains behind each outage
 
 mod accounts;
 mod callers;
+mod certificates;
 mod cluster;
 mod facts;
 mod links;
@@ -82,7 +83,7 @@ impl<'r> Records<'r> {
         run.add_proxies();
         run.add_downtimes();
         run.add_requests();
-        run.link_breakers();
+        run.link_hindrances();
         run.link();
         run.facts
     }

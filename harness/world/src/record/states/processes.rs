@@ -264,7 +264,11 @@ impl<'r> Run<'r> {
             times.dedup();
             let mut last: Option<Id> = None;
             for pair in times.windows(2) {
-                let causes = self.downtime_causes(kind, pair[0].next_up());
+                let causes =
+                    self.downtime_causes(kind, pair[0].next_up()).otherwise(|| match kind {
+                        NoQuorum | NoWrites => self.slow_etcd((pair[0], pair[1])),
+                        _ => Vec::new(),
+                    });
                 // A further fault adds nothing while the earlier ones suffice.
                 let continues = |id: &Id| {
                     let known = &self.facts[*id].causes;

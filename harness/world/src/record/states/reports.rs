@@ -19,6 +19,8 @@ use crate::record::telemetry::{Miss, Note};
 const NAMER_READY: &str = "mesh.namer.ready";
 /// An apiserver reports a recurring error once a minute. A longer silence ends the state.
 const REPORT_GAP: f64 = 90.0;
+/// The same for an etcd member, which reports every five seconds.
+const ETCD_REPORT_GAP: f64 = 15.0;
 /// A shorter time without a free core is a burst, and no overload.
 const BURST: f64 = 3.0;
 
@@ -31,7 +33,7 @@ const SINGLE: [(&str, Kind, &str); 4] = [
 ];
 
 /// As [`SINGLE`], for states that last until one of the listed events, or until the process ends.
-const LASTING: [(&str, Kind, &str, &[&str]); 6] = [
+const LASTING: [(&str, Kind, &str, &[&str]); 8] = [
     (kinds::QUOTA_LOST, Kind::ClientHung, "client", &[kinds::QUOTA_RECOVERED]),
     (kinds::CLIENT_WITHOUT_ENDPOINTS, Kind::ClientGaveUp, "client", &[]),
     (kinds::KUBELET_THROTTLED, Kind::KubeletThrottled, "", &[kinds::KUBELET_CAUGHT_UP]),
@@ -43,6 +45,18 @@ const LASTING: [(&str, Kind, &str, &[&str]); 6] = [
     ),
     (kinds::ROUTES_DROPPED, Kind::RoutesDropped, "service", &[kinds::ROUTES_RESTORED]),
     (kinds::ROUTES_MISSING, Kind::RoutesMissing, "service", &[kinds::ROUTES_RESTORED]),
+    (
+        kinds::CERTIFICATE_MISSING,
+        Kind::CertificateMissing,
+        "service",
+        &[kinds::CERTIFICATE_RESTORED],
+    ),
+    (
+        kinds::CERTIFICATE_EXPIRED,
+        Kind::CertificateExpired,
+        "service",
+        &[kinds::CERTIFICATE_RESTORED],
+    ),
 ];
 
 impl Run<'_> {
@@ -90,6 +104,11 @@ impl Run<'_> {
         for (at, event) in records.events(kinds::APISERVER_OVERLOADED) {
             let fact = Fact::new(Kind::ApiserverOverloaded, &event.machine, (at, at));
             self.facts.sample(fact.detail(field(event, meta::DETAIL)), REPORT_GAP);
+        }
+        for (at, event) in records.events(kinds::ETCD_OVERLOADED) {
+            let waited = field(event, "millis").parse::<f64>().unwrap_or_default() / 1e3;
+            let fact = Fact::new(Kind::EtcdOverloaded, "etcd", (at - waited, at));
+            self.facts.sample(fact, ETCD_REPORT_GAP);
         }
         for (at, event) in records.events(kinds::WEBHOOK_FAILED) {
             if let Some(service) = self.webhook_in(&event.message) {

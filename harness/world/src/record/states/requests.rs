@@ -33,6 +33,7 @@ impl Run<'_> {
         for miss in self.records.misses {
             let mut causes = self.request_causes(miss);
             causes.extend(self.connections(miss, &causes));
+            causes.extend(self.ejections(miss, &causes));
             // A mesh proxy reports every failed connection alike, but a dead node refuses none.
             let is_dead = causes.iter().any(|id| self.facts[*id].kind == Kind::PoweredOff);
             let kind = match miss.failure.reason {
@@ -87,6 +88,12 @@ impl Run<'_> {
             _ if is_api => self.at_api(call),
             (FailureKind::BreakerOpen, _) => {
                 hop.map(|it| self.at_caller(Kind::BreakerOpen, it)).unwrap_or_default()
+            }
+            (FailureKind::AllEjected, _) => {
+                hop.map(|it| self.at_caller(Kind::PodsEjected, it)).unwrap_or_default()
+            }
+            (FailureKind::Handshake, _) => {
+                hop.map(|it| self.failed_handshake(it, call.pod, period)).unwrap_or_default()
             }
             (FailureKind::PolicyDrop, _) => self.dropped(call),
             (FailureKind::ClosedTargetPort, _) => self.closed_port(call),

@@ -49,6 +49,10 @@ pub enum FailureKind {
     NodeWithoutRoutes,
     /// The caller's circuit breaker rejected the call.
     BreakerOpen,
+    /// The caller has ejected all pods.
+    AllEjected,
+    /// One end of a new connection has no valid certificate.
+    Handshake,
     #[default]
     Other,
 }
@@ -64,7 +68,8 @@ pub(crate) struct Hop {
     pub target: Option<IpAddr>,
     /// The request's id. It is set when the request fails.
     pub request: String,
-    /// If a circuit breaker rejected the call, the id of the request that opened or filled it.
+    /// The id of the request that opened or filled the circuit breaker that rejected the call, or
+    /// else of the one that got a pod ejected that the call avoided.
     pub blocker: Option<String>,
 }
 
@@ -99,6 +104,7 @@ impl Way {
         let (reason, detail) = match result {
             Err(RequestError::TimedOut(_)) => return self.slowest(from),
             Err(RequestError::Unresolved(why)) => (FailureReason::NoName, why.as_str()),
+            Err(RequestError::Handshake(why)) => (FailureReason::Refused, why.as_str()),
             _ if last.place == FailurePlace::Service => {
                 (FailureReason::Error, "the connection ended before the answer")
             }
@@ -277,6 +283,11 @@ impl<'r> Trace<'r> {
     /// Notes that a circuit breaker rejects the last call because of the request `blocker`.
     pub fn rejected(self, blocker: String) {
         self.fails_as(FailureReason::Refused, FailureKind::BreakerOpen, "by a circuit breaker");
+        self.is_hindered_by(blocker);
+    }
+
+    /// Notes that the failure of the request `blocker` keeps the last call from some or all pods.
+    pub fn is_hindered_by(self, blocker: String) {
         self.change(|way| {
             if let Some(hop) = way.hops.last_mut() {
                 hop.blocker = Some(blocker);

@@ -21,6 +21,7 @@ use super::routes::Ports;
 use super::streams::Streams;
 use crate::base::api_endpoint::ApiEndpoint;
 use crate::base::topology::{Topology, port};
+use crate::services::pods::certificates;
 use crate::services::pods::mechanisms::Mechanisms;
 use crate::services::pods::occupants::Occupants;
 use crate::services::pods::real_pods::{RealPods, all_objects, rule_for};
@@ -78,6 +79,8 @@ pub struct Directory {
     pub(super) mechanisms: Mechanisms,
     pub(super) pods: Arc<PodIndex>,
     pub(super) streams: Streams,
+    /// The services to which a table or a step gives a certificate.
+    pub(super) certificate_holders: BTreeSet<String>,
     /// The uncertain verdicts so far, with their traffic.
     pub(super) assumed: Lock<BTreeSet<(Verdict, String)>>,
     pod_watch: Once,
@@ -101,6 +104,7 @@ impl Directory {
             mechanisms,
             pods: Arc::default(),
             streams: Streams::of(scenario, topology),
+            certificate_holders: certificates::holders(scenario),
             assumed: Lock::default(),
             pod_watch: Once::new(),
             office: topology.office.name.clone(),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use harness_env::{Env, Lock, Rng};
 use harness_scenario::Workload;
 use harness_sim::World;
@@ -122,8 +123,10 @@ impl NodePort {
                 let kind = self.routes.failure_kind(host, to.ip());
                 trace.classify(kind);
                 let (method, body) = (Method::POST, incoming.body);
+                // Users have no certificate of their own.
                 let result = self
                     .client
+                    .with_handshake(self.routes.has_certificates(host).then(Bytes::new))
                     .send(OutgoingRequest { method, to, host, path, body, within })
                     .await;
                 explain(trace, kind, &result);

@@ -36,6 +36,18 @@ pub enum ServicePort {
     Dns,
 }
 
+/// Chooses among the pods that can take a call.
+pub trait Balancer {
+    /// Returns `None` only if there is no pod, or it refuses all of them.
+    fn choose(&mut self, service: &str, pods: &[IpAddr]) -> Option<IpAddr>;
+}
+
+impl Balancer for Rng {
+    fn choose(&mut self, _: &str, pods: &[IpAddr]) -> Option<IpAddr> {
+        self.pick(pods).copied()
+    }
+}
+
 /// The routes of one worker. Clones share them.
 #[derive(Clone)]
 pub struct Routes {
@@ -148,6 +160,11 @@ impl Routes {
             .is_some_and(|it| it["spec"][field] == "Local" && it["spec"]["clusterIP"] != "None")
     }
 
+    /// Whether pods of a service can have a certificate, so that connections to them need a handshake.
+    pub fn has_certificates(&self, service: &str) -> bool {
+        self.directory.certificate_holders.contains(service)
+    }
+
     pub fn is_headless(&self, service: &str) -> bool {
         self.backends(service).is_some_and(|it| it.is_headless())
     }
@@ -182,7 +199,7 @@ impl Routes {
         service: &str,
         port: ServicePort,
         from: Option<IpAddr>,
-        rng: &mut Rng,
+        balancer: &mut dyn Balancer,
     ) -> Result<SocketAddr, Unrouted> {
         let no_route = |why: &str| (FailureReason::NoRoute, FailureKind::Other, why.to_owned());
         let no_port = || no_route("its Service has no port for the call");
@@ -198,7 +215,13 @@ impl Routes {
         let has_port = !endpoints.is_empty();
         let is_local_only = self.is_local_only(service, from.is_none());
         keep_usable(&mut endpoints, is_local_only.then_some(&self.node.0));
-        let endpoint = rng.pick(&endpoints).ok_or_else(|| match (has_pod, has_port) {
+        let chosen = balancer.choose(service, &Vec::from_iter(endpoints.iter().map(|it| it.ip)));
+        let endpoint = endpoints.iter().find(|it| Some(it.ip) == chosen);
+        let endpoint = endpoint.ok_or_else(|| match (has_pod, has_port) {
+            _ if !endpoints.is_empty() => {
+                let why = "the caller has ejected all its pods".to_owned();
+                (FailureReason::NoRoute, FailureKind::AllEjected, why)
+            }
             (false, _) => no_route("its Service has no ready pod"),
             (true, false) => no_port(),
             (true, true) => {
@@ -316,7 +339,9 @@ pub async fn await_dropped(reason: FailureReason, timeout: Duration) {
 
 /// Notes why a call without a proxy has failed, if no service can.
 pub fn explain(trace: Trace<'_>, kind: FailureKind, result: &Result<Answer, RequestError>) {
-    if let Err(RequestError::Connect(..)) = result {
+    if let Err(RequestError::Handshake(why)) = result {
+        trace.fails_as(FailureReason::Refused, FailureKind::Handshake, why);
+    } else if let Err(RequestError::Connect(..)) = result {
         let detail = match kind {
             FailureKind::StaleRoute => "a stale route leads to a former endpoint",
             _ => "the connection to the pod fails",

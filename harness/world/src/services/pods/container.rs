@@ -9,7 +9,7 @@ use harness_env::tasks::Executor;
 use harness_env::{Env, Listener, Lock, Rng, Tasks};
 use harness_scenario::outcome::StateKind;
 use harness_scenario::outcome::event_kind::{
-    API_FORGOTTEN, BREAKER_OPEN, POD_OUT_OF_MEMORY, POD_OVERLOADED,
+    API_FORGOTTEN, BREAKER_OPEN, POD_OUT_OF_MEMORY, POD_OVERLOADED, PODS_EJECTED,
 };
 use harness_scenario::platform::Profile;
 use hyper::rt::Executor as _;
@@ -17,8 +17,10 @@ use mini_apiserver::rest_client::throttle::Throttle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::certificates::{self, Certificate};
 use super::memory::{Account, NodeMemory};
 use super::modelled::Sidecars;
+use super::outliers::{Outliers, Selection};
 use crate::base::http::{Answer, IncomingRequest, serve_with_backlog};
 use crate::base::retry::wait;
 use crate::base::wording::info_with_detail;
@@ -81,6 +83,7 @@ pub struct Container {
     pub routes: Option<Routes>,
     /// Its own routes, if it has `routes-from`.
     pub subscription: Option<Arc<Subscription>>,
+    pub certificate: Option<Certificate>,
     pub sidecars: Sidecars,
     pub pod_ip: IpAddr,
     /// Chooses among the pods of a service.
@@ -158,6 +161,7 @@ where
         choices: Lock::new(env.rng("routes")),
         cpu_time: Lock::default(),
         routes,
+        certificate: Certificate::of(&profile),
         subscription: profile.route_stream().map(Subscription::new),
         sidecars,
         pod_ip: pod_ip.unwrap_or(env.ip()),
@@ -172,6 +176,9 @@ where
     container.number.store(record.0.unwrap_or_default() as u32, Ordering::Relaxed);
     record.set_address(container.routes.as_ref().map(|_| container.pod_ip));
     let running = async {
+        if container.certificate.is_some() {
+            container.spawn(certificates::keep(container.clone()));
+        }
         wait(container.profile.start_time).await;
         if let (Some(subscription), Some(routes)) = (&container.subscription, &container.routes) {
             let service = Some(container.service.clone());
@@ -246,6 +253,15 @@ impl Container {
         }
     }
 
+    /// Reports that the pod has ejected one of a callee's pods.
+    pub fn report_ejection(&self, callee: &str, time: Duration) {
+        if self.throttle.admit(&format!("{PODS_EJECTED}/{callee}")).is_some() {
+            let (kind, caller, seconds) = (PODS_EJECTED, &self.service, time.as_secs());
+            let text = format!("{caller} ejects a failing pod of {callee} for {seconds} s");
+            tracing::info!(kind, service = callee, "{text}");
+        }
+    }
+
     /// Returns the CPU time that it has used.
     pub fn cpu_time(&self) -> Duration {
         *self.cpu_time.lock()
@@ -254,6 +270,11 @@ impl Container {
     /// Whether it has no open request.
     pub fn is_idle(&self) -> bool {
         self.places.available_permits() == self.profile.max_requests as usize
+    }
+
+    /// Begins the choice of a pod for one call.
+    pub fn selection<'s>(&'s self, outliers: Option<&'s Outliers>) -> Selection<'s> {
+        Selection::new(outliers, &self.choices)
     }
 
     /// Returns the address for a call of a service: the proxy of the mesh, or else a ready pod.
@@ -265,10 +286,11 @@ impl Container {
         service: &str,
         port: ServicePort,
         proxy: SocketAddr,
+        selection: &mut Selection,
     ) -> Result<SocketAddr, Unrouted> {
         self.routes.as_ref().map_or(Ok(proxy), |it| {
             let own = self.subscription.as_deref();
-            it.pick_with(own, service, port, Some(self.pod_ip), &mut self.choices.lock())
+            it.pick_with(own, service, port, Some(self.pod_ip), selection)
         })
     }
 

@@ -1,7 +1,8 @@
 //! What the optional keys of a service do in its pods.
 //!
 //! * `container`, `memory`: CPU and memory with their limits
-//! * `retries`, `breaker`, `channels`, `resolver`: the client side of a call
+//! * `retries`, `breaker`, `outliers`, `channels`, `resolver`: the client side of a call
+//! * `certificates`: a pod's certificate, its renewal and the handshakes
 //! * `api_use`: requests to the apiservers
 //! * `dns`, `webhook`: the programs of these roles
 //! * `model`, `modelled`, `registry`: the containers of manifests, and their images
@@ -13,6 +14,7 @@
 pub mod api_use;
 pub mod attachments;
 pub mod breaker;
+pub mod certificates;
 pub mod channels;
 pub mod container;
 pub mod dns;
@@ -23,6 +25,7 @@ pub mod model;
 pub mod modelled;
 mod name_query;
 pub mod occupants;
+pub mod outliers;
 pub mod real_call;
 pub mod real_pods;
 pub mod registry;

@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
+use super::certificates::Certificate;
 use super::container::{self, Container, OUT_OF_MEMORY, Spec};
 use crate::record::telemetry::Load;
 use crate::services::network::routes::Ports;
@@ -130,6 +131,11 @@ impl Run {
         self.container.get().filter(|_| self.process.is_alive())?.upgrade()
     }
 
+    fn lacks_certificate(&self) -> bool {
+        self.serving()
+            .is_some_and(|it| it.certificate.as_ref().is_some_and(Certificate::is_missing))
+    }
+
     /// Returns the billionths of a core that it has used since the last call, and its memory.
     pub fn usage(&self) -> Option<[u64; 2]> {
         let container = self.serving()?;
@@ -236,6 +242,9 @@ impl Instance for Run {
             _ if closed.is_some() => Box::pin(std::future::ready(
                 closed.map_or(Ok(()), |it| Err(format!("port {it}: {REFUSED}"))),
             )),
+            "Readiness" if self.lacks_certificate() => {
+                Box::pin(std::future::ready(Err("it has no certificate yet".to_owned())))
+            }
             // The kernel accepts the connection, however busy the program is.
             _ if action["tcpSocket"].is_object() => {
                 Box::pin(std::future::ready(self.serving().map(drop).ok_or(REFUSED.to_owned())))

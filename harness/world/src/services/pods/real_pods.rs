@@ -84,12 +84,22 @@ pub fn rule_for(scenario: &Scenario, ingress: &Value, service: &str) -> Option<[
     found.or_else(|| is_default.then(|| [String::new(), "/".to_owned()]))
 }
 
-/// Checks that no real program is a route source or has the role `webhook`. Only simulated pods speak those protocols.
+/// Checks that no real program is a route source, uses certificates or has the role `webhook`.
+/// Only simulated pods speak those protocols.
 pub fn check_simulated_roles(scenario: &Scenario) -> Result<(), String> {
     let sources = scenario.route_sources();
     for name in RealPods::of(scenario).services {
         if sources.contains(&name) {
             return Err(format!("`routes-from` cannot name {name}, which runs a real program"));
+        }
+        let needs_certificates = |(service, profile): (&str, Profile)| {
+            profile.certificate_from.as_ref() == Some(&name)
+                || service == name && profile.certificate().is_some()
+        };
+        if scenario.profiles().any(needs_certificates) {
+            return Err(format!(
+                "{name} runs a real program, and cannot hold or issue certificates"
+            ));
         }
         if scenario.platform.profile(&name).role == Role::Webhook {
             return Err(format!("{name} runs a real program; remove its role `webhook`"));

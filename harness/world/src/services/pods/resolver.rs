@@ -86,7 +86,8 @@ impl Resolver {
         let host = self.container.routes.as_ref().and_then(|routes| routes.host_name(name));
         let path = &format!("/{}/{}", host.as_deref().unwrap_or(name), profile.dns_lookups);
         for _ in 0..ATTEMPTS {
-            let to = match self.container.route(dns, ServicePort::Dns, self.proxy) {
+            let selection = &mut self.container.selection(None);
+            let to = match self.container.route(dns, ServicePort::Dns, self.proxy, selection) {
                 Ok(to) => to,
                 Err((FailureReason::TimedOut, kind, _)) => {
                     why = LookupError::unrouted(kind).unwrap_or(LookupError::NoResponse);

@@ -11,6 +11,7 @@ use super::ClusterStaff;
 use super::maintenance::MACHINE_PAUSE;
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::wording::{join_names, log_no_effect};
+use crate::cluster::etcd::costs;
 use crate::services::pods::{template, webhook};
 
 const CLASSES: &str = "/apis/scheduling.k8s.io/v1/priorityclasses";
@@ -153,16 +154,21 @@ impl ClusterStaff {
 
     async fn configure_control_plane(&self, keys: &Keys) -> Changed {
         let machines = &self.context.machines;
-        let (mut old, new) = machines.control_plane.configure(keys);
+        let (old, new) = machines.control_plane.configure(keys);
         if old == new {
             return Ok(Some("the control plane has these values already".to_owned()));
         }
-        if std::mem::replace(&mut old.etcd_quota, new.etcd_quota) != new.etcd_quota {
+        if (old.etcd_quota, costs(&old)) != (new.etcd_quota, costs(&new)) {
             machines.etcd.reconfigure(&self.env).await?;
         }
-        let has_new_default = std::mem::replace(&mut old.default_priority, new.default_priority)
-            != new.default_priority;
-        if old != new {
+        let has_new_default = old.default_priority != new.default_priority;
+        let mut of_apiservers = keys.clone();
+        of_apiservers.retain(|key, _| !key.starts_with("etcd-") && key != "default-priority");
+        let mut restarted = old.clone();
+        for (key, value) in &of_apiservers {
+            restarted.set(key, value)?;
+        }
+        if restarted != old {
             machines.control_plane.restart_apiservers_with(new.start_time + MACHINE_PAUSE).await?;
         }
         if has_new_default {

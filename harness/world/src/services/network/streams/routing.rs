@@ -3,14 +3,14 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use harness_env::{Env, Rng};
+use harness_env::Env;
 use harness_scenario::outcome::FailureReason;
 use harness_sim::World;
 use tokio::time::sleep;
 
 use super::{HEARTBEAT, Subscription};
 use crate::record::telemetry::FailureKind;
-use crate::services::network::routes::{Routes, ServicePort, Unrouted};
+use crate::services::network::routes::{Balancer, Routes, ServicePort, Unrouted};
 
 impl Subscription {
     fn covers_all(&self) -> bool {
@@ -60,7 +60,7 @@ impl Routes {
         service: &str,
         port: ServicePort,
         from: Option<IpAddr>,
-        rng: &mut Rng,
+        balancer: &mut dyn Balancer,
     ) -> Result<SocketAddr, Unrouted> {
         let lost = |why| (FailureReason::TimedOut, FailureKind::NodeWithoutRoutes, why);
         let mut streamed = None;
@@ -78,12 +78,12 @@ impl Routes {
             })?);
         }
         let Some(store) = streamed else {
-            return self.pick_in(self.table(), service, port, from, rng);
+            return self.pick_in(self.table(), service, port, from, balancer);
         };
         let table = Some(self.directory.endpoints_table(store));
-        let to = match self.pick_in(table, service, port, from, rng) {
-            Err((reason @ FailureReason::NoRoute, ..))
-                if self.pick_in(self.table(), service, port, from, rng).is_ok() =>
+        let to = match self.pick_in(table, service, port, from, balancer) {
+            Err((reason @ FailureReason::NoRoute, FailureKind::Other, _))
+                if self.pick_in(self.table(), service, port, from, balancer).is_ok() =>
             {
                 let why = "stale routes list no ready pod".to_owned();
                 return Err((reason, FailureKind::StaleRoute, why));
