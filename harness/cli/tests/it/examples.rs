@@ -1,9 +1,14 @@
 //! The files in `docs/examples`: each outage emerges, and its fix prevents it.
 
+use super::program::anatomy;
 use super::shop::prints;
 
+fn path(name: &str) -> String {
+    format!("{}/../../docs/examples/{name}.toml", env!("CARGO_MANIFEST_DIR"))
+}
+
 fn check(name: &str, link: &str, fix: &str) {
-    let file = format!("{}/../../docs/examples/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let file = path(name);
     prints(&["run", &file], &[link, "alert fires"]);
     let fixed = prints(&["run", &file, "--set", fix], &[]);
     assert!(!fixed.contains("alert fires") && !fixed.contains("< 50 %"), "{fixed}");
@@ -43,4 +48,35 @@ fn gitops_deletes_the_namespaces_that_a_template_has_lost() {
 #[ignore = "slow"]
 fn readiness_probe_fails_with_a_slow_dependency() {
     check("doordash", "readiness probe", "probe-asks=none");
+}
+
+/// Checks that the outage needs both the example's factor and its first step, and that its story names the mechanism.
+fn check_pair(name: &str, mechanism: &str) {
+    let cache = tempfile::tempdir().expect("a directory");
+    let output = anatomy(&["explain", &path(name), "--cache", &cache.path().to_string_lossy()]);
+    assert!(output.status.success(), "{output:?}");
+    let screen = String::from_utf8_lossy(&output.stdout);
+    let (story, _) = screen.split_once("\nnext ").expect("the screen suggests a command");
+    assert_eq!(story.matches(" ok ").count(), 2, "{story}");
+    assert!(story.contains(mechanism) && story.contains("combine in this run"), "{story}");
+    insta::assert_snapshot!(name, story);
+}
+
+#[test]
+#[ignore = "slow"]
+fn expired_issuer_does_harm_only_when_pods_are_replaced() {
+    check_pair("linkerd-15109", "the certificate of identity expires");
+}
+
+#[test]
+#[ignore = "slow"]
+fn ejection_turns_a_surge_into_an_outage() {
+    check_pair("outlier-ejection", "callers eject api pods");
+}
+
+#[test]
+#[ignore = "slow"]
+fn late_machines_and_a_wave_of_runs_overload_etcd() {
+    check_pair("trigger-2026", "etcd is overloaded");
+    prints(&["run", &path("trigger-2026")], &["became leader at term", "could not renew its lease"]);
 }
