@@ -21,6 +21,7 @@ use crate::exit::Exit;
 use crate::incident::Incident;
 use crate::launch::Launch;
 use crate::scheduler::Preview;
+use crate::snapshot;
 
 /// The time between two runs of a program that nothing wakes.
 const IDLE: Duration = Duration::from_secs(24 * 3600);
@@ -77,7 +78,9 @@ impl Child {
         host: &mut impl Host,
     ) -> Result<Exit, Error> {
         let transcript = self.output.transcribe(env.identity());
-        self.scheduler.preview = transcript.and_then(|it| Preview::new(it, &self.output.pipe));
+        snapshot::register(&self.scheduler);
+        self.scheduler.lock().preview =
+            transcript.and_then(|it| Preview::new(it, &self.output.pipe));
         loop {
             let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
             let mut rest = match self.advance(Clock { elapsed: world.now(), wall }) {
@@ -89,13 +92,15 @@ impl Child {
                     return Err(error);
                 }
             };
-            self.scheduler.doubt.into_iter().for_each(|reason| host.doubt(reason));
-            self.scheduler.take_reports().iter().for_each(|line| host.report(line));
+            let doubt = self.scheduler.lock().doubt;
+            doubt.into_iter().for_each(|reason| host.doubt(reason));
+            let reports = self.scheduler.lock().take_reports();
+            reports.iter().for_each(|line| host.report(line));
             for event in std::mem::take(&mut rest.events) {
                 host.take(event).await;
             }
             host.take_bytes(&rest.output);
-            let incidents = self.scheduler.take_incidents().into_iter();
+            let incidents = self.scheduler.lock().take_incidents().into_iter();
             incidents.chain(self.output.take_incidents()).for_each(|it| host.notice(it));
             if is_interrupted() {
                 // The next poll comes when the process resumes, if it ever does.

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness_env::Lock;
 use rustix::fs::Access;
 use tempfile::TempDir;
 
@@ -454,8 +455,8 @@ impl Launch {
             disk: self.disk,
             points: self.points,
         };
-        let root = life.pidfd.try_clone().to("watch the program")?;
-        let scheduler = Scheduler::new(listener, pid, root, settings)?;
+        let scheduler = Scheduler::new(listener, pid, life.pidfd.clone(), settings)?;
+        let scheduler = Arc::new(Lock::new(scheduler));
         let limits = if self.is_watched { output::GENEROUS } else { output::USUAL };
         let output = Output::new(output, limits, self.keeps_output, self.label, forwarding);
         let buffer = vec![0; BUFFER_SIZE];

@@ -5,13 +5,14 @@
 //! call we change the symbols, in memory only, to entries of the vDSO's stub.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 
 use harness_env::Lock;
-use object::read::elf::{ElfFile64, SectionHeader};
-use object::{LittleEndian, Object, ObjectSymbol};
+use object::elf::{FileHeader64, SHT_DYNSYM, Sym64};
+use object::read::elf::{FileHeader, SectionHeader, Sym};
+use object::{LittleEndian, ReadCache, StringTable};
 
-use crate::go::{Version, version};
+use crate::go::{Reader, Version, version};
 use crate::kernel::{LIBRARY_ENTRIES, LIBRARY_ENTRY_SIZE};
 
 /// The functions in the order of their entries.
@@ -40,11 +41,11 @@ pub(crate) fn redirect(pid: i32, maps: &str, stub: u64) -> Vec<(u64, u64)> {
             maps.lines().find(|it| it.rsplit('/').next().is_some_and(|it| it.starts_with(name)))?;
         let base = u64::from_str_radix(line.split('-').next()?, 16).ok()?;
         let path = format!("/proc/{pid}/root{}", &line[line.find('/')?..]);
-        let version = version(&File::open(&path).ok()?)?;
+        let file = File::open(path).ok()?;
         let symbols = FOUND
             .lock()
-            .entry(version)
-            .or_insert_with(|| search(&path).unwrap_or_default())
+            .entry(version(&file)?)
+            .or_insert_with(|| search(&file).unwrap_or_default())
             .clone();
         (!symbols.is_empty()).then_some((base, symbols))
     };
@@ -61,15 +62,23 @@ pub(crate) fn redirect(pid: i32, maps: &str, stub: u64) -> Vec<(u64, u64)> {
     words
 }
 
-fn search(path: &str) -> Option<Vec<Symbol>> {
-    let bytes = fs::read(path).ok()?;
-    let elf = ElfFile64::<LittleEndian>::parse(&*bytes).ok()?;
-    let section = elf.elf_section_table().section(elf.elf_dynamic_symbol_table().section()).ok()?;
-    let describe = |symbol: object::read::elf::ElfSymbol64<'_, '_, LittleEndian>| {
-        let number = FUNCTIONS.iter().position(|name| symbol.name() == Ok(*name))?;
-        let place = symbol.index().0 as u64 * SYMBOL_SIZE + VALUE_PLACE;
-        let value = section.sh_addr(LittleEndian).checked_add(place)?;
-        symbol.is_definition().then(|| (number as u64, value, symbol.address()))
+/// Every start of a program calls this, because each container's overlay is another device. So it reads only two sections.
+fn search(file: &File) -> Option<Vec<Symbol>> {
+    let (data, endian) = (&ReadCache::new(Reader::new(file)), LittleEndian);
+    let sections = FileHeader64::<LittleEndian>::parse(data).ok()?.sections(endian, data).ok()?;
+    let section = sections.iter().find(|it| it.sh_type(endian) == SHT_DYNSYM)?;
+    let symbols: &[Sym64<LittleEndian>] = section.data_as_array(endian, data).ok()?;
+    let names = sections.section(section.link(endian)).ok()?.data(endian, data).ok()?;
+    let strings = StringTable::new(names, 0, names.len() as u64);
+    let describe = |(index, symbol): (u64, &Sym64<LittleEndian>)| {
+        let found = names.get(symbol.st_name(endian) as usize..)?;
+        let is_named =
+            |name: &&str| found.get(name.len()) == Some(&0) && found.starts_with(name.as_bytes());
+        let number = FUNCTIONS.iter().position(is_named)?;
+        let value = section.sh_addr(endian).checked_add(index * SYMBOL_SIZE + VALUE_PLACE)?;
+        symbol
+            .is_definition(endian, strings)
+            .then(|| (number as u64, value, symbol.st_value(endian)))
     };
-    Some(elf.dynamic_symbols().filter_map(describe).collect())
+    Some((0..).zip(symbols).filter_map(describe).collect())
 }

@@ -37,5 +37,5 @@ fn attempt(isolation: &Isolation) -> Result<(), Error> {
         let root = Base::showing(|_| false).and_then(|base| Root::new(store, "root", &base));
         launch.root(Arc::new(root.to("create a file system")?), [0, 0], PROGRAM.into());
     }
-    launch.spawn()?.scheduler.probe()
+    launch.spawn()?.scheduler.lock().probe()
 }

@@ -109,6 +109,14 @@ impl Process {
         (self.image, self.memory) = (image, self.open_memory().ok());
     }
 
+    /// Lets this stand for a copy of the process.
+    pub fn move_to(&mut self, pid: i32) -> io::Result<()> {
+        self.pid = pid;
+        self.pidfd = pidfd_open(Pid::from_raw(pid).ok_or(Errno::SRCH)?, PidfdFlags::empty())?;
+        self.memory = Some(self.open_memory()?);
+        Ok(())
+    }
+
     /// Reaches the process through another thread than its first, which has ended.
     pub fn look_through(&mut self, tid: i32) {
         self.pid = tid;

@@ -77,7 +77,7 @@ impl Base {
 
     /// Returns the files of this machine, in UTC. `is_needed` selects among `/tmp`, `/mnt` and the like.
     pub(crate) fn showing(is_needed: impl Fn(&Path) -> bool) -> io::Result<Self> {
-        let (mounts, mut base) = (mount_points()?, Base { parts: Vec::new() });
+        let (mounts, mut base) = (mount_points("self")?, Base { parts: Vec::new() });
         for top in entries(Path::new("/"))? {
             if is_shown(&top, &is_needed) {
                 base.add(top.clone(), top, &mounts);
@@ -109,7 +109,7 @@ impl Base {
     pub fn of_folder(folder: &Path) -> io::Result<Self> {
         let (folder, mut base) = (folder.canonicalize()?, Base { parts: Vec::new() });
         fs::read_dir(&folder)?;
-        base.add("/".into(), folder, &mount_points()?);
+        base.add("/".into(), folder, &mount_points("self")?);
         Ok(base)
     }
 
@@ -182,8 +182,9 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn mount_points() -> io::Result<Vec<PathBuf>> {
-    let list = fs::read("/proc/self/mountinfo")?;
+/// `process` is a name in /proc.
+pub(crate) fn mount_points(process: &str) -> io::Result<Vec<PathBuf>> {
+    let list = fs::read(format!("/proc/{process}/mountinfo"))?;
     let lines = list.split(|byte| *byte == b'\n');
     Ok(lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4)).map(unescape).collect())
 }

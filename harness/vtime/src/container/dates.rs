@@ -13,6 +13,7 @@ use std::time::Duration;
 use harness_env::Lock;
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::identity::{original, original_time};
 use crate::task::age_of_this_process;
 
 /// The real time at which this process began, or a little earlier.
@@ -48,7 +49,7 @@ impl Default for Dates {
 impl Dates {
     /// Records a write at virtual time `now`, before the kernel stamps the file.
     pub fn note_write(&self, inode: [u64; 2], now: Duration) {
-        let mut dates = self.0.lock();
+        let (mut dates, inode) = (self.0.lock(), original(inode));
         dates.extend([Kind::Modified, Kind::Changed].map(|kind| ((inode, kind), (None, now))));
         dates.entry((inode, Kind::Created)).or_insert((None, now));
     }
@@ -62,30 +63,33 @@ impl Dates {
             (Kind::Changed, real(file.ctime(), file.ctime_nsec())),
             (Kind::Created, None),
         ] {
-            dates.entry(([file.dev(), file.ino()], kind)).or_insert((real, now));
+            let inode = [file.dev(), file.ino()];
+            let real = real.map(|real| original_time(inode, kind as usize, real));
+            dates.entry((original(inode), kind)).or_insert((real, now));
         }
     }
 
     /// Returns the last virtual time that was recorded.
-    pub fn known(&self, key: Key) -> Option<Duration> {
-        self.0.lock().get(&key).map(|(_, date)| *date)
+    pub fn known(&self, (inode, kind): Key) -> Option<Duration> {
+        self.0.lock().get(&(original(inode), kind)).map(|(_, date)| *date)
     }
 
     /// Hides that we have changed a file, as a fault of its medium changes no time.
     pub fn conceal_change(&self, inode: [u64; 2]) {
         let mut dates = self.0.lock();
         for kind in [Kind::Modified, Kind::Changed] {
-            dates.entry((inode, kind)).and_modify(|(real, _)| *real = None);
+            dates.entry((original(inode), kind)).and_modify(|(real, _)| *real = None);
         }
     }
 
     /// Returns the time that a program sees for a real one.
-    pub fn translate(&self, key: Key, real: Duration, now: Duration) -> Duration {
+    pub fn translate(&self, (inode, kind): Key, real: Duration, now: Duration) -> Duration {
+        let real = original_time(inode, kind as usize, real);
         if !is_recent(real) {
             return real;
         }
         let mut dates = self.0.lock();
-        let (known, date) = dates.entry(key).or_insert((None, now));
+        let (known, date) = dates.entry((original(inode), kind)).or_insert((None, now));
         if known.replace(real).is_some_and(|known| known != real) {
             *date = now;
         }

@@ -1,5 +1,6 @@
 //! Creates the files that a container will see. Their modes do not depend on the umask of this process.
 
+use std::ffi::OsString;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -58,8 +59,35 @@ pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_time(&found, to)
 }
 
-fn copy_time(from: &Metadata, to: &Path) -> io::Result<()> {
+pub(super) fn copy_time(from: &Metadata, to: &Path) -> io::Result<()> {
     let time = Timespec { tv_sec: from.mtime(), tv_nsec: from.mtime_nsec() };
     let times = Timestamps { last_access: time, last_modification: time };
     Ok(rustix::fs::utimensat(CWD, to, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
+/// Returns the names in a directory, in the order in which a program reads them.
+pub(crate) fn names(directory: &Path) -> io::Result<Vec<OsString>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect()
+}
+
+/// Puts the entries of a directory into an order. Returns whether any had to move.
+///
+/// A tmpfs lists them by the time at which they got their names: the newest first or last, depending on the kernel.
+pub(crate) fn arrange(directory: &Path, order: &[OsString]) -> io::Result<bool> {
+    if names(directory)? == order {
+        return Ok(false);
+    }
+    let aside = directory.join(".anatomy-aside");
+    let renew = |name: &OsString| {
+        let path = directory.join(name);
+        fs::rename(&path, &aside).and_then(|()| fs::rename(&aside, &path))
+    };
+    order.iter().rev().try_for_each(renew)?;
+    if names(directory)? != order {
+        order.iter().try_for_each(renew)?;
+    }
+    match names(directory)? == order {
+        true => Ok(true),
+        false => Err(io::Error::other("the order of a directory cannot be restored")),
+    }
 }

@@ -3,6 +3,7 @@
 //! * `site`: the namespaces that a program starts in, new or already running.
 //! * `root`: the mount tree, built from a `base` image and a private copy of the `kernel_settings`.
 //!   `changes` finds what was written to it, and `mount_table` is what its programs read about it.
+//! * `lending`: a second mount of a root whose first one a snapshot keeps.
 //! * `sandbox`: the root of a program that is given none.
 //! * `store`: the in-memory file system that holds all container `files`, and their virtual `dates`.
 //! * `shared`: state that the container shares with its commands.
@@ -12,6 +13,7 @@ mod changes;
 pub(crate) mod dates;
 pub(crate) mod files;
 mod kernel_settings;
+mod lending;
 mod mount_table;
 mod numbers;
 mod root;
@@ -21,7 +23,7 @@ mod site;
 mod store;
 
 pub use base::Base;
-pub(crate) use base::OWN;
+pub(crate) use base::{OWN, mount_points};
 pub(crate) use changes::Volatility;
 pub use root::Root;
 pub use sandbox::Sandbox;

@@ -24,7 +24,8 @@ struct Device {
 
 impl Numbers {
     /// Replaces a device and an inode. The devices get the minor numbers from `first_minor` on.
-    pub fn translate(&self, [device, inode]: [u64; 2], first_minor: u32) -> [u64; 2] {
+    pub fn translate(&self, real: [u64; 2], first_minor: u32) -> [u64; 2] {
+        let [device, inode] = crate::identity::original(real);
         let mut devices = self.0.lock();
         let new = Device { position: devices.len() as u32, inodes: BTreeMap::new() };
         let Device { position, inodes } = devices.entry(device).or_insert(new);

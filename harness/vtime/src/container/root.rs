@@ -11,6 +11,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use rustix::io::Errno;
 
@@ -45,6 +46,8 @@ pub struct Root {
     /// Its folder in the store.
     pub(crate) name: PathBuf,
     pub(crate) volatility: Volatility,
+    /// Whether a snapshot has its overlays mounted.
+    pub(super) is_held: AtomicBool,
     /// The folders of the base, each with the places at which this process finds its files, the upper one first.
     pub(super) layers: Vec<(PathBuf, Vec<PathBuf>)>,
     /// The same for the mounts on top of it.
@@ -83,6 +86,7 @@ impl Root {
             base_steps: vec![(Kind::Bind, store.inner_path(name.join("root")), "/".into())],
             volume_steps: Vec::new(),
             is_confined: false,
+            is_held: AtomicBool::new(false),
             volatility: Volatility::default(),
             store,
             name,
@@ -376,6 +380,7 @@ impl Root {
 
     /// Returns the steps that build the file system, each with its path in the container.
     pub(crate) fn steps(&self) -> io::Result<Vec<(Mount, PathBuf)>> {
+        self.lend()?;
         let top = self.store.inner_path(self.name.join("root"));
         let c_string = |path: &Path| CString::new(path.as_os_str().as_bytes());
         let mut steps = Vec::new();
@@ -408,7 +413,9 @@ impl Root {
 /// Frees the memory of what the container has written.
 impl Drop for Root {
     fn drop(&mut self) {
-        self.store.remove(&self.name);
+        if !self.store.is_kept() {
+            self.store.remove(&self.name);
+        }
     }
 }
 

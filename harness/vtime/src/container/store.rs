@@ -8,8 +8,8 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -34,6 +34,7 @@ pub struct Store {
     /// Those of the files on its disks, which outlast a container.
     pub(crate) numbers: Numbers,
     folders: AtomicU64,
+    is_kept: AtomicBool,
 }
 
 impl Store {
@@ -70,7 +71,17 @@ impl Store {
             dates: Dates::default(),
             numbers: Numbers::default(),
             folders: AtomicU64::new(0),
+            is_kept: AtomicBool::new(false),
         }
+    }
+
+    /// Leaves the files to a snapshot, which needs them after the end of each run.
+    pub(crate) fn keep(&self) {
+        self.is_kept.store(true, Relaxed);
+    }
+
+    pub(super) fn is_kept(&self) -> bool {
+        self.is_kept.load(Relaxed)
     }
 
     /// Returns a name that no earlier call has returned.
@@ -151,7 +162,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        if self.name.get().is_some() {
+        if self.name.get().is_some() && !self.is_kept() {
             self.remove(self.on_disks(""));
             self.remove("");
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use super::{Disk, WHOLE, files};
+use crate::identity::inode_in;
 
 /// The bytes that one read takes.
 const CHUNK: u64 = 64 * 1024;
@@ -64,8 +65,8 @@ impl Disk {
         }
         let result = change(&file, end, &mut fastrand::Rng::with_seed(seed))?;
         let mut state = self.state.lock();
-        state.search(&[(status.ino(), WHOLE)])?;
-        state.contents.remove(&status.ino());
+        state.search(&[(inode_in(&status), WHOLE)])?;
+        state.contents.remove(&inode_in(&status));
         self.store.dates.conceal_change([status.dev(), status.ino()]);
         Ok(result)
     }

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{SeekFrom, seek};
 use walkdir::WalkDir;
+
+use crate::identity::inode_in;
 
 /// Finds files by their inodes, as long as no name changes.
 pub(super) struct Finder<'a> {
@@ -26,13 +28,13 @@ impl<'a> Finder<'a> {
     /// Returns the path of a file that has had the path `former`, or `None` if it is gone for good.
     pub fn find(&self, inode: u64, former: &Path) -> Option<PathBuf> {
         let former = self.folders[0].join(former);
-        if former.symlink_metadata().is_ok_and(|it| it.ino() == inode) {
+        if former.symlink_metadata().is_ok_and(|it| inode_in(&it) == inode) {
             return Some(former);
         }
         let all = self.all.get_or_init(|| {
             let mut all = BTreeMap::new();
             for folder in self.folders {
-                walk(folder, &mut |path, found| drop(all.insert(found.ino(), path.to_owned())));
+                walk(folder, &mut |path, found| drop(all.insert(inode_in(found), path.to_owned())));
             }
             all
         });
@@ -62,7 +64,7 @@ pub(super) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
 }
 
 /// Returns the parts of a range that are no holes. It moves the position of the file.
-pub(super) fn extents(file: &File, mut range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+pub(crate) fn extents(file: &File, mut range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     std::iter::from_fn(move || {
         let data = seek(file, SeekFrom::Data(range.start)).ok().filter(|it| *it < range.end)?;
         range.start = seek(file, SeekFrom::Hole(data)).ok()?.min(range.end);

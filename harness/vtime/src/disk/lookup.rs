@@ -4,12 +4,12 @@ use std::fs;
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FileType, OFlags, Stat};
 
 use super::{Disk, Scope, WHOLE, files, mapping};
+use crate::identity;
 
 /// A file or a folder of a disk, as a program has opened it.
 pub(crate) struct Opened<'a> {
@@ -40,6 +40,7 @@ impl Disk {
             }
             status = rustix::fs::stat(upper).ok()?;
         }
+        status.st_ino = identity::inode(&status);
         Some(Opened { disk, path, fd, status })
     }
 
@@ -87,11 +88,12 @@ impl Disk {
     pub(crate) fn mapped_at(&self, maps: &str, addresses: &Range<u64>) -> Vec<(u64, Range<u64>)> {
         let state = self.state.lock();
         let part = |line: &str| {
-            let (device, mut inode, bytes) = mapping::shared_part(line, addresses)?;
+            let (device, inode, bytes) = mapping::shared_part(line, addresses)?;
+            let [_, mut inode] = identity::original([device, inode]);
             (self.has_device(device) != self.is_root()).then_some(())?;
             if self.is_root() {
                 let (_, path) = self.locate(Path::new(&line[line.find('/')?..]))?;
-                inode = self.path().join(path).metadata().ok()?.ino();
+                inode = identity::inode_in(&self.path().join(path).metadata().ok()?);
             }
             let is_own = state.mappings.contains_key(&inode) || state.contents.contains_key(&inode);
             (is_own || self.others.is_empty()).then_some((inode, bytes))

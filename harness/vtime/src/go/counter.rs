@@ -47,7 +47,7 @@ impl Counter {
 }
 
 fn search(file: &File) -> Option<Counter> {
-    let (data, endian) = (&ReadCache::new(Reader { file, position: 0 }), LittleEndian);
+    let (data, endian) = (&ReadCache::new(Reader::new(file)), LittleEndian);
     let header = FileHeader64::<LittleEndian>::parse(data).ok()?;
     let sections = header.sections(endian, data).ok()?;
     SECTIONS_OF_GO.iter().find_map(|name| sections.section_by_name(endian, name))?;
@@ -69,9 +69,15 @@ fn search(file: &File) -> Option<Counter> {
 }
 
 /// Lets `object` read only the headers of a large file.
-struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     file: &'a File,
     position: u64,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(file: &'a File) -> Self {
+        Reader { file, position: 0 }
+    }
 }
 
 impl ReadCacheOps for Reader<'_> {

@@ -7,7 +7,7 @@ mod sites;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 
-pub(crate) use counter::Counter;
+pub(crate) use counter::{Counter, Reader};
 pub(crate) use functions::is_selected;
 pub(crate) use sites::Sites;
 

@@ -2,6 +2,7 @@
 
 mod copies;
 mod description;
+mod descriptors;
 mod helper;
 mod mapping;
 mod mounts;
@@ -21,8 +22,11 @@ use rustix::process::Signal;
 
 pub(crate) use copies::has_copies;
 pub(crate) use description::{stat_words, statx_words};
+pub(crate) use descriptors::{is_same_description, replace_descriptor, signal_descriptor, watch};
 pub(crate) use mapping::Mapping;
-pub(crate) use mounts::{Mount, MountKind, STORE, create_store};
+pub(crate) use mounts::{
+    Mount, MountKind, STORE, create_store, drop_cached_names, renew_processes,
+};
 pub(crate) use notification::{Listener, Notification, Received, Reply};
 pub(crate) use point_stub::{PointEntry, point_stub};
 pub(crate) use spawn::{Container, NewContainer};

@@ -1,16 +1,18 @@
 //! Builds the file system of a container, and the file system without a path from which it is made.
 //!
-//! All but [`create_store`] runs in a [helper](super::helper).
+//! The mounts are made in a [helper](super::helper).
 
 use std::ffi::{CStr, CString};
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RawDir};
 use rustix::io::Errno;
 
-use super::spawn::{IdMaps, check, in_helper_within, reap};
+use super::spawn::{IdMaps, check, in_helper_within, reap, write};
 use super::users::with_all_users;
 
 /// The place of the store in its own mount namespace, from which those of containers are copied.
@@ -21,6 +23,7 @@ const DISKS: &CStr = c"/run/disks";
 const MOUNT_ATTR_RDONLY: u64 = 1;
 /// The entries of /proc that Kubernetes makes read-only (`defaultReadonlyPaths`).
 const SETTINGS: [&CStr; 5] = [c"bus", c"fs", c"irq", c"sys", c"sysrq-trigger"];
+const PROC_FLAGS: libc::c_ulong = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
 
 /// A step that builds a file system.
 pub(crate) struct Mount {
@@ -113,17 +116,58 @@ pub(crate) fn create_store() -> io::Result<[OwnedFd; 4]> {
     Ok(store?)
 }
 
+/// Covers a container's `/proc` with that of a new PID namespace, whose next process follows `last_pid`. `entered` are
+/// the user, mount and PID namespaces. An earlier cover is removed first.
+pub(crate) fn renew_processes(
+    entered: &[OwnedFd; 3],
+    is_covered: bool,
+    last_pid: i32,
+) -> io::Result<()> {
+    let last_pid = last_pid.to_string();
+    let renew = || {
+        if is_covered {
+            // SAFETY: the string ends with a zero.
+            check(unsafe { libc::umount2(c"/proc".as_ptr(), libc::MNT_DETACH) })?;
+        }
+        mount(c"proc", c"/proc", c"proc", PROC_FLAGS, c"")?;
+        write(c"/proc/sys/kernel/ns_last_pid", last_pid.as_bytes())?;
+        protect_settings(c"/proc")
+    };
+    // SAFETY: `renew` only makes system calls.
+    unsafe { within(entered, &renew) }
+}
+
+/// Makes a mount forget the names that nothing uses. `entered` are its user and mount namespaces.
+pub(crate) fn drop_cached_names(entered: &[OwnedFd; 2], point: &Path) -> io::Result<()> {
+    let point = CString::new(point.as_os_str().as_bytes())?;
+    // SAFETY: this only makes a system call. It changes no option, but `reconfigure_super` shrinks the cache.
+    unsafe { within(entered, &|| mount(c"", &point, c"", libc::MS_REMOUNT, c"")) }
+}
+
+/// # Safety
+/// As [`in_helper_within`].
+unsafe fn within(entered: &[OwnedFd], work: &dyn Fn() -> Result<(), Errno>) -> io::Result<()> {
+    let mut result = Err(Errno::PERM);
+    // SAFETY: the caller's promise.
+    let (_, helper) = unsafe { in_helper_within(entered, 0, &mut || result = work()) }?;
+    reap(helper.as_fd());
+    Ok(result?)
+}
+
 /// Shows the processes of this namespace, or else those of `source`. Nothing of the machine can be written there.
 ///
 /// The kernel judges a write to its settings by the user outside of the namespace, possibly root. That user can also
 /// change the mode of any entry, for the whole machine.
 fn mount_processes(source: &CStr, target: &CStr) -> Result<(), Errno> {
-    let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
-    if mount(c"proc", target, c"proc", flags, c"").is_err() {
-        return show_read_only(source, target);
+    match mount(c"proc", target, c"proc", PROC_FLAGS, c"") {
+        Ok(()) => protect_settings(target),
+        Err(_) => show_read_only(source, target),
     }
-    let remount =
-        |more| mount(c"", target, c"", libc::MS_REMOUNT | libc::MS_BIND | flags | more, c"");
+}
+
+fn protect_settings(target: &CStr) -> Result<(), Errno> {
+    let flags = libc::MS_REMOUNT | libc::MS_BIND | PROC_FLAGS;
+    let remount = |more| mount(c"", target, c"", flags | more, c"");
     // A bind mount inherits this from its source.
     remount(libc::MS_RDONLY)?;
     let open = |path, flags| rustix::fs::open(path, flags | OFlags::CLOEXEC, Mode::empty());

@@ -109,16 +109,19 @@ impl Listener {
         self.request(libc::SECCOMP_IOCTL_NOTIF_SEND, &response).ok();
     }
 
-    /// Gives the process of a call a copy of a descriptor, and returns its number there.
+    /// Gives the process of a call a copy of a descriptor, and returns its number there: `number`, or the lowest free one.
     pub fn add_descriptor(
         &self,
         id: u64,
         fd: BorrowedFd<'_>,
+        number: Option<i32>,
         is_closed_by_exec: bool,
     ) -> Result<i32, Errno> {
         let (srcfd, newfd_flags) =
             (fd.as_raw_fd() as u32, if is_closed_by_exec { libc::O_CLOEXEC as u32 } else { 0 });
-        let addition = libc::seccomp_notif_addfd { id, flags: 0, srcfd, newfd: 0, newfd_flags };
+        let flags = number.map_or(0, |_| libc::SECCOMP_ADDFD_FLAG_SETFD as u32);
+        let newfd = number.unwrap_or(0) as u32;
+        let addition = libc::seccomp_notif_addfd { id, flags, srcfd, newfd, newfd_flags };
         self.request(libc::SECCOMP_IOCTL_NOTIF_ADDFD, &addition)
     }
 

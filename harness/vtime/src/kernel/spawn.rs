@@ -287,7 +287,7 @@ fn identify(hostname: &str) -> Result<(), Errno> {
     raise_loopback()
 }
 
-fn write(path: &CStr, mut content: &[u8]) -> Result<(), Errno> {
+pub(super) fn write(path: &CStr, mut content: &[u8]) -> Result<(), Errno> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::CLOEXEC;
     let file = rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?;
     while !content.is_empty() {

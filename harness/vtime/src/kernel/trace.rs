@@ -15,6 +15,11 @@ const GET_FLOAT_REGISTERS: c_int = 14;
 const GET_SIGNAL_MASK: c_int = 0x420a;
 const SET_SIGNAL_MASK: c_int = 0x420b;
 const GET_CALL: c_int = 0x420e;
+const GET_REGISTER_SET: c_int = 0x4204;
+const SET_REGISTER_SET: c_int = 0x4205;
+/// `NT_X86_XSTATE`, and more than its size on any processor.
+const EXTENDED_REGISTERS: usize = 0x202;
+const EXTENDED_SIZE_MAX: usize = 32 * 1024;
 const EVENT_STOP: c_int = 128;
 const OPTIONS: c_int = libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_TRACECLONE
@@ -30,7 +35,10 @@ const CALL_SIZE: u64 = 2;
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 #[repr(C)]
 pub(crate) struct Registers {
-    others: [u64; 10],
+    others: [u64; 7],
+    r10: u64,
+    r9: u64,
+    r8: u64,
     pub rax: u64,
     pub rcx: u64,
     pub rdx: u64,
@@ -48,6 +56,17 @@ impl Registers {
     /// Lets the thread make its system call again.
     pub fn repeat_call(&mut self) {
         (self.rax, self.call, self.rip) = (self.call, u64::MAX, self.rip - CALL_SIZE);
+    }
+
+    /// Lets the thread continue at an address, without the call before which it has stopped.
+    pub fn jump_to(&mut self, address: u64) {
+        (self.call, self.rip) = (u64::MAX, address);
+    }
+
+    /// Sets what the next `syscall` instruction does.
+    pub fn prepare_call(&mut self, number: u64, arguments: [u64; 6]) {
+        self.rax = number;
+        [self.rdi, self.rsi, self.rdx, self.r10, self.r8, self.r9] = arguments;
     }
 }
 
@@ -142,6 +161,26 @@ impl Tracee {
     pub fn float_registers(self) -> [u64; 64] {
         // SAFETY: the request writes the 512 bytes of `struct user_fpregs_struct`.
         unsafe { self.get(GET_FLOAT_REGISTERS, 0, [0; 64]) }
+    }
+
+    /// Returns all registers that [`Registers`] lacks, such as those of AVX.
+    pub fn extended_registers(self) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; EXTENDED_SIZE_MAX];
+        let length = self.transfer_extended(GET_REGISTER_SET, &mut bytes)?;
+        Ok(bytes[..length].to_vec())
+    }
+
+    pub fn set_extended_registers(self, bytes: &[u8]) -> io::Result<()> {
+        self.transfer_extended(SET_REGISTER_SET, &mut bytes.to_vec()).map(drop)
+    }
+
+    fn transfer_extended(self, request: c_int, bytes: &mut [u8]) -> io::Result<usize> {
+        let mut vector = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+        // SAFETY: the request reads or writes at most those bytes, and updates their number.
+        match unsafe { libc::ptrace(request as _, self.0, EXTENDED_REGISTERS, &raw mut vector) } {
+            0 => Ok(vector.iov_len),
+            _ => Err(io::Error::last_os_error()),
+        }
     }
 
     /// Sets the signals that it blocks, and returns those from before.

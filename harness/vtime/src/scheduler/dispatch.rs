@@ -82,7 +82,8 @@ impl Scheduler {
                 self.park(index, call, wait, deadline);
             }
             Ok(Effect::Descriptor { fd, is_closed_by_exec }) => {
-                let added = self.listener.add_descriptor(call.id, fd.as_fd(), is_closed_by_exec);
+                let added =
+                    self.listener.add_descriptor(call.id, fd.as_fd(), None, is_closed_by_exec);
                 // The program can close its copy at once, which has to be the last.
                 drop(fd);
                 self.release(index, added.map_or_else(Reply::Fail, |it| Reply::Return(it.into())));

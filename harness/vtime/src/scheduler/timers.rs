@@ -89,6 +89,17 @@ impl Timers {
         });
     }
 
+    /// Replaces processes and threads by their copies. Those that have ended become zero.
+    pub fn move_to(&mut self, copies: &BTreeMap<i32, i32>) {
+        let copy = |id: i32| copies.get(&id).copied().unwrap_or(0);
+        for timer in self.all.values_mut() {
+            timer.pid = copy(timer.pid);
+            if let Target::Signal { tid, .. } = &mut timer.target {
+                *tid = tid.map(copy);
+            }
+        }
+    }
+
     /// Sets a timer's interval and first expiry. An expiry of zero disarms it.
     pub fn arm(
         &mut self,

@@ -7,6 +7,7 @@
 //! That byte keeps its whole buffer in the kernel. After `sendfile` or `splice`, the buffer can be so large that the
 //! program's end never becomes writable again. So we then read all, and borrow the program's end for a reset.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::pin::Pin;
@@ -73,6 +74,12 @@ impl Link {
         if self.holder.replace(holder).is_none() {
             let _ = net::recv(ours, &mut [0], RecvFlags::DONTWAIT);
         }
+    }
+
+    /// Replaces a process by its copy.
+    pub fn move_to(&mut self, copies: &BTreeMap<i32, i32>) {
+        // Zero is no process.
+        self.holder = self.holder.map(|(pid, fd)| (copies.get(&pid).copied().unwrap_or(0), fd));
     }
 
     /// Puts the unread byte back, if the descriptor is still the socket with this inode.

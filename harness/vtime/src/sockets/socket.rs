@@ -93,5 +93,5 @@ impl Socket {
 /// Returns the inode of a descriptor, if it is a socket.
 pub(super) fn inode_of(fd: &OwnedFd) -> Option<u64> {
     let status = rustix::fs::fstat(fd).ok()?;
-    (status.st_mode & libc::S_IFMT == libc::S_IFSOCK).then_some(status.st_ino)
+    (status.st_mode & libc::S_IFMT == libc::S_IFSOCK).then(|| crate::identity::inode(&status))
 }

@@ -4,12 +4,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::fs::{AtFlags, Mode, OFlags, Stat, major, minor};
+use rustix::fs::{Mode, OFlags, Stat, major, minor, openat};
 use rustix::io::Errno;
 
 use super::{CONTINUE, DONE, Effect};
 use crate::calls::Call;
 use crate::container::dates::{Kind, is_recent};
+use crate::identity;
 use crate::kernel::{Reply, stat_words, statx_words};
 use crate::scheduler::Scheduler;
 use crate::scheduler::spins::ATTEMPT;
@@ -55,20 +56,17 @@ impl Scheduler {
     /// Looks at the files that the last call has changed, before the clock moves.
     pub(in crate::scheduler) fn observe_changes(&mut self) {
         for (folder, name) in std::mem::take(&mut self.changes) {
-            let files =
-                [rustix::fs::fstat(&folder), rustix::fs::statat(&folder, name, AtFlags::empty())];
-            for file in files.into_iter().flatten() {
+            let entry = openat(&folder, name, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
+            for fd in [folder].into_iter().chain(entry) {
+                let Ok(file) = rustix::fs::fstat(&fd) else { continue };
+                let inode = identity::lasting(&fd, [file.st_dev, file.st_ino], file.st_mode);
                 let times = [
                     (Kind::Modified, file.st_mtime, file.st_mtime_nsec),
                     (Kind::Changed, file.st_ctime, file.st_ctime_nsec),
                 ];
                 for (kind, seconds, nanos) in times {
                     let real = Duration::new(seconds as u64, nanos as u32);
-                    self.settings.shared.dates.translate(
-                        ([file.st_dev, file.st_ino], kind),
-                        real,
-                        self.clock.wall,
-                    );
+                    self.settings.shared.dates.translate((inode, kind), real, self.clock.wall);
                 }
             }
         }
@@ -103,6 +101,9 @@ impl Scheduler {
             let inode = [words[0], words[1]];
             (words, inode, &[(11, Kind::Modified), (13, Kind::Changed)], 9, 7)
         };
+        let mode =
+            if call == Call::statx { (words[3] >> 32) as u16 as u32 } else { words[3] as u32 };
+        let inode = identity::lasting(&file, inode, mode);
         let group = self.group_of_volume(&file);
         let is_report = call != Call::statx && self.disguise_report(&mut words);
         let listed = self.listed_inode(&file);

@@ -80,7 +80,7 @@ impl Scheduler {
             return Ok(CONTINUE);
         }
         let status = fstat(&copy)?;
-        let deadline = self.clock.after(self.time_limit(status.st_ino, Direction::Receive));
+        let deadline = self.clock.after(self.time_limit(&status, Direction::Receive));
         let blocks = match FileType::from_raw_mode(status.st_mode) {
             _ if waits_for_all => return Ok(Effect::Follow(deadline)),
             _ if matches!(call, Call::read | Call::readv) && size == 0 => false,
@@ -152,7 +152,7 @@ impl Scheduler {
         if written == 0 && (fits || size == 0 || ready.intersects(FAILED)) {
             return Ok(passes);
         }
-        let deadline = self.clock.after(self.time_limit(status.st_ino, Direction::Send));
+        let deadline = self.clock.after(self.time_limit(&status, Direction::Send));
         if !is_stream || !is_plain || flags & libc::MSG_OOB != 0 {
             return Ok(Effect::Follow(deadline));
         }

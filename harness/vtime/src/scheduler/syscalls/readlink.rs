@@ -9,6 +9,7 @@ use rustix::io::Errno;
 
 use super::{CONTINUE, Effect};
 use crate::calls::Call;
+use crate::identity;
 use crate::kernel::Reply;
 use crate::scheduler::Scheduler;
 
@@ -55,7 +56,7 @@ impl Scheduler {
 
     /// Returns a file's inode in `/proc/net`, if it is a simulated socket.
     pub(super) fn listed_inode(&self, file: &OwnedFd) -> Option<u64> {
-        let listed = self.member.as_ref()?.listed_inode(fstat(file).ok()?.st_ino)?;
+        let listed = self.member.as_ref()?.listed_inode(identity::inode(&fstat(file).ok()?))?;
         (fstatfs(file).ok()?.f_type == SOCKFS_MAGIC).then_some(listed)
     }
 }

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use rustix::event::PollFlags;
-use rustix::fs::{FileType, fstat};
+use rustix::fs::{FileType, Stat, fstat};
 use rustix::io::Errno;
 
 use super::poll::Descriptors;
 use super::{CONTINUE, DONE, Effect, MICROS, TIME_SIZE};
 use crate::calls::{Call, RECEIVE_TIMEOUTS, SEND_TIMEOUTS};
+use crate::identity;
 use crate::kernel::Reply;
 use crate::scheduler::Scheduler;
 use crate::scheduler::thread::Wait;
@@ -64,7 +65,7 @@ impl Scheduler {
                     _ if call == Call::connect => (Direction::Send, Errno::INPROGRESS),
                     _ => (Direction::Send, Errno::AGAIN),
                 };
-                let deadline = self.clock.after(self.time_limit(fstat(&copy)?.st_ino, direction));
+                let deadline = self.clock.after(self.time_limit(&fstat(&copy)?, direction));
                 Effect::Park(
                     Wait::Descriptors(Descriptors::transfer(
                         descriptor, copy, events, on_timeout, true,
@@ -75,8 +76,8 @@ impl Scheduler {
         })
     }
 
-    pub(super) fn time_limit(&self, inode: u64, direction: Direction) -> Option<Duration> {
-        self.time_limits.get(&(inode, direction)).copied()
+    pub(super) fn time_limit(&self, socket: &Stat, direction: Direction) -> Option<Duration> {
+        self.time_limits.get(&(identity::inode(socket), direction)).copied()
     }
 
     fn time_limit_option(
@@ -113,6 +114,6 @@ impl Scheduler {
     fn socket_inode(&self, index: usize, descriptor: i32) -> Result<u64, Errno> {
         let status = fstat(self.process(index).descriptor(descriptor)?)?;
         let is_socket = FileType::from_raw_mode(status.st_mode) == FileType::Socket;
-        is_socket.then_some(status.st_ino).ok_or(Errno::NOTSOCK)
+        is_socket.then(|| identity::inode(&status)).ok_or(Errno::NOTSOCK)
     }
 }
