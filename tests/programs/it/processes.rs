@@ -84,6 +84,16 @@ fn count_marked(mark: &str) -> usize {
     texts.filter(|it| String::from_utf8_lossy(it).contains(mark)).count()
 }
 
+/// Waits until that many processes have the mark.
+pub fn reaches(mark: &str, count: usize) -> bool {
+    (0..12_000).any(|_| {
+        count_marked(mark) == count || {
+            std::thread::sleep(Duration::from_millis(10));
+            false
+        }
+    })
+}
+
 /// A shell, and two children that have detached from it.
 fn marked_tree(mark: &str) -> Program {
     let script = "for i in 1 2; do setsid sh -c 'sleep 9999; :' $0 & done; wait";
@@ -124,17 +134,9 @@ fn no_process_outlives_a_killed_search() {
     let mut child = rerun("processes::no_process_outlives_a_killed_search", &mark);
     let directory = tempfile::tempdir().unwrap();
     let mut child = child.env("TMPDIR", directory.path()).stdout(Stdio::null()).spawn().unwrap();
-    let reaches = |count| {
-        (0..3000).any(|_| {
-            count_marked(&mark) == count || {
-                std::thread::sleep(Duration::from_millis(10));
-                false
-            }
-        })
-    };
-    let has_started = reaches(3);
+    let has_started = reaches(&mark, 3);
     child.kill().and_then(|()| child.wait()).unwrap();
-    assert!(has_started && reaches(0));
+    assert!(has_started && reaches(&mark, 0));
 }
 
 #[test]

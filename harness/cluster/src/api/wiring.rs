@@ -20,6 +20,8 @@ use crate::model::config::Config;
 use crate::model::naming::TEST_HOST;
 use crate::search::injector::{Injector, injector};
 #[cfg(feature = "programs")]
+use crate::search::shared::origin::{self, Order};
+#[cfg(feature = "programs")]
 use crate::servers::programs::assertions::ProgramAssertions;
 #[cfg(feature = "programs")]
 use crate::servers::programs::drives::{Programs, programs};
@@ -61,6 +63,17 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     }
 }
 
+/// Must be called before `chaos`. An origin stays here, and each of its copies goes on with another schedule.
+#[cfg(feature = "programs")]
+pub(super) fn branch() {
+    if let Some(Order { schedule, detail }) = origin::serve() {
+        // An injector does nothing before its first window.
+        state::replace(Injector::new(&schedule, detail));
+        let config = Config { schedule: Some(schedule), detail, ..Config::clone(&config()) };
+        state::replace(config);
+    }
+}
+
 /// Passes reads, writes and file changes to the report, the search and chaos. It starts before any connection, because
 /// a later message can refer to a statement that was prepared before `chaos` was called.
 fn observe_io() {
@@ -98,6 +111,9 @@ fn fails_lookup(caller: Option<&Unit>, host: &str) -> bool {
 }
 
 fn on_power_loss(_hosts: &[String]) {
+    if let Some(injector) = injector() {
+        injector.note_power_loss();
+    }
     #[cfg(feature = "programs")]
     programs().undo_unsynced_writes(_hosts);
 }

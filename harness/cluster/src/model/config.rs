@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use harness_env::WallTime;
+use serde::{Deserialize, Serialize};
 
 use super::schedule::Schedule;
 
@@ -53,7 +54,7 @@ impl Default for Config {
 }
 
 /// What a run records besides its result. None of it changes the run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Detail {
     /// The points for further faults.
     pub has_points: bool,

@@ -35,6 +35,25 @@ pub(crate) fn jobs() -> usize {
     number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok()).map_or(1, NonZero::get)
 }
 
+/// Whether the runs of a search start from a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WarmStarts {
+    On,
+    Off,
+    /// Each warm run is repeated cold, and compared.
+    Verify,
+}
+
+#[track_caller]
+pub(crate) fn warm_starts() -> WarmStarts {
+    match env::var_os("ANATOMY_WARM").unwrap_or_default().to_string_lossy().trim() {
+        "" | "on" => WarmStarts::On,
+        "off" => WarmStarts::Off,
+        "verify" => WarmStarts::Verify,
+        other => panic!("invalid ANATOMY_WARM={other}: expected on, off or verify"),
+    }
+}
+
 /// One of several parts of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Shard {

@@ -73,6 +73,11 @@ impl Directory {
         if short.as_os_str().is_empty() { ".".to_owned() } else { short.display().to_string() }
     }
 
+    #[cfg(feature = "programs")]
+    pub fn exists(&self) -> bool {
+        self.root.get().is_some()
+    }
+
     pub fn contains(&self, path: &Path) -> bool {
         self.root.get().is_some_and(|root| path.starts_with(root))
     }

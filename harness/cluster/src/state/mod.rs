@@ -52,6 +52,16 @@ pub(crate) fn add<T: Any>(part: T) {
     PARTS.with_borrow_mut(|parts| parts.push(Rc::new(part)));
 }
 
+#[cfg(feature = "programs")]
+pub(crate) fn replace<T: Any>(part: T) {
+    let old = PARTS.with_borrow_mut(|parts| {
+        let slot = parts.iter_mut().find(|old| old.is::<T>())?;
+        Some(std::mem::replace(slot, Rc::new(part)))
+    });
+    let owners = old.as_ref().map(Rc::strong_count);
+    assert_eq!(owners, Some(1), "nothing goes on with the old {}", type_name::<T>());
+}
+
 /// Returns `None` outside a run, or if the run has no such part.
 pub(crate) fn find<T: Any>() -> Option<Rc<T>> {
     PARTS.with_borrow(|parts| parts.iter().find(|part| part.is::<T>())?.clone().downcast().ok())

@@ -45,6 +45,10 @@ pub(super) fn note_creation(file: FileId) {
     note_change(file);
 }
 
+pub(crate) fn has_changed_files() -> bool {
+    CHANGED.with_borrow(|changed| !changed.is_empty())
+}
+
 pub(super) fn forget() {
     CHANGED.take();
 }

@@ -39,6 +39,8 @@ use crate::thread::handoff::on_run_thread;
 use crate::thread::role::{Role, is_inside, role, set_role};
 
 pub use crate::thread::role::unsimulated;
+pub(crate) use ffi::deny_raw_sockets;
+pub(crate) use file_times::has_changed_files;
 
 type Result<T> = std::result::Result<T, Errno>;
 
@@ -172,7 +174,7 @@ fn caller() -> Option<ProcessId> {
 /// Builds a runtime whose I/O driver and blocking pool are simulated, and turns the overrides on.
 pub(crate) fn start(builder: &mut Builder) -> std::io::Result<Runtime> {
     set_libc(Some(&Layer));
-    ffi::deny_raw_sockets();
+    deny_raw_sockets();
     jobs::install(builder);
     set_role(Role::Starting);
     let runtime = builder.enable_io().build();

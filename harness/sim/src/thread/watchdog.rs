@@ -123,7 +123,8 @@ impl Watchdog {
                     elapsed += INTERVAL;
                     let running = self.progress.running.load(Relaxed);
                     let process = self.progress.processes.lock().get(running).cloned();
-                    let cpu = cpu_time() - cpu_at_start;
+                    // A fork begins without CPU time.
+                    let cpu = cpu_time().saturating_sub(cpu_at_start);
                     let is_idle = cpu.saturating_sub(last_cpu) < IDLE_CPU;
                     idle = if is_idle { idle + INTERVAL } else { Duration::ZERO };
                     last_cpu = cpu;
@@ -176,4 +177,13 @@ pub(crate) fn delegate<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static
     let (sender, result) = channel();
     with_watched(|it| it.requests.send(Box::new(move || _ = sender.send(f()))))?.ok()?;
     result.recv().ok()
+}
+
+/// Like [`delegate`], but does not wait for `f`.
+///
+/// # Panics
+/// If the run has no watchdog.
+pub(crate) fn post(f: impl FnOnce() + Send + 'static) {
+    let is_sent = with_watched(|watched| watched.requests.send(Box::new(f)).is_ok());
+    assert_eq!(is_sent, Some(true), "the run has a watchdog");
 }

@@ -31,6 +31,8 @@ impl Sim {
     pub fn chaos(self, target: impl Into<Target>, kinds: &[Chaos]) -> ActiveFault {
         assert!(!kinds.is_empty(), "chaos needs at least one kind of fault");
         let target = checked(target);
+        #[cfg(feature = "programs")]
+        crate::api::wiring::branch();
         let injector = injector();
         let entry =
             report().log(Always, format!("chaos on {target}"), Effect::Known(injector.is_some()));

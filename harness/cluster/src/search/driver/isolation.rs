@@ -17,9 +17,11 @@ use harness_sim::fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::pool::Pool;
+use super::process::tail;
 use super::progress::with_progress;
 use super::stages::{self, Outcome, Task};
-use super::trial::{Executor, Run, tail};
+use super::trial::{Executor, Run};
 use crate::model::config::Detail;
 use crate::runner::settings::test_name;
 use crate::runner::terminal::{print_uncaptured, print_warnings};
@@ -133,8 +135,8 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
         let file = File::options().append(true).open(directory.join(FINDINGS));
         _ = file.and_then(|mut file| file.write_all(with_test_name(text).as_bytes()));
     };
-    let executor =
-        Executor { run: subject.run, directory: Some(directory), show_status, show_finding };
+    let pool = Some(Lock::new(Pool::new(directory)));
+    let executor = Executor { run: subject.run, pool, show_status, show_finding };
     stages::search(task, &executor)
 }
 
@@ -142,7 +144,7 @@ fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
     let status = Lock::new(String::new());
     let executor = Executor {
         run,
-        directory: None,
+        pool: None,
         show_status: &|text| *status.lock() = text,
         show_finding: &|text| print_uncaptured(with_test_name(text).trim_end()),
     };

@@ -7,10 +7,13 @@
 //! | `budget` | the runs that are left, and those of one shard |
 //! | `summary`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
+//! | `pool`, `process` | those processes, and which of them start from a snapshot |
 
 mod budget;
 pub(crate) mod isolation;
 mod plan;
+mod pool;
+mod process;
 mod progress;
 pub(crate) mod replay;
 mod shrink;

@@ -94,13 +94,27 @@ struct Searcher<'a> {
 }
 
 pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
+    let deadline = Deadline::after(task.real_time_limit);
+    let mut outcome = search_before(deadline, task, executor);
+    let Some(obstacle) = executor.obstacle() else { return outcome };
+    // Each finding comes from a cold run, but a pass is only as good as the warm runs.
+    if obstacle.taints_results && outcome.summary.warm_runs > 0 && outcome.findings.is_empty() {
+        outcome = search_before(deadline, task, executor);
+    }
+    // The number of jobs decides how many runs were warm before the obstacle.
+    outcome.summary.warm_runs = 0;
+    outcome.summary.obstacle = Some(obstacle.reason);
+    outcome
+}
+
+fn search_before(deadline: Deadline, task: &Task, executor: &Executor<'_>) -> Outcome {
     let mut searcher = Searcher {
         executor,
         task,
         outcome: Outcome::default(),
         budget: Budget::new(task.budget - 1, task.shard),
         inputs: BTreeSet::new(),
-        deadline: Deadline::after(task.real_time_limit),
+        deadline,
         known: Vec::new(),
         has_injected: false,
         inconclusive: None,
@@ -147,6 +161,7 @@ impl Searcher<'_> {
             self.report(Kind::Baseline, base, first.clone())?;
             let again = self.run_in_time(Detail::RESULT)?;
             self.check_repeats(base, &first, &again)?;
+            self.executor.set_baseline(base, &again);
         }
         let baselines = match has_inputs {
             true => self.choose_inputs(&first)?,
@@ -236,6 +251,12 @@ impl Searcher<'_> {
     }
 
     fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
+        if trace.beginning.is_some()
+            && self.executor.lacks_baseline(base)
+            && let Some(cold) = self.executor.run_before(self.deadline, base, Detail::RESULT)
+        {
+            self.executor.set_baseline(base, &cold);
+        }
         let durations = self.task.durations;
         let mut unplanned = Singles::new(base, trace, durations);
         self.outcome.summary.singles.candidates += trace.counts.faults;
@@ -419,6 +440,7 @@ impl Searcher<'_> {
         }
         let Outcome { summary, warnings, .. } = &mut self.outcome;
         summary.runs += 1;
+        summary.warm_runs += usize::from(trial.is_warm);
         summary.tally.add(&trial.trace.observed);
         let inputs = Vec::from_iter(trial.trace.observed.inputs.iter().map(|input| input.checksum));
         if !inputs.is_empty() && schedule.faults.is_empty() {

@@ -39,6 +39,10 @@ pub struct Search {
     pub(super) untried: BTreeSet<Allowance>,
     pub(super) is_out_of_time: bool,
     pub(super) tally: Tally,
+    /// The runs that have started from a snapshot.
+    pub(super) warm_runs: usize,
+    /// Why the search has stopped using snapshots.
+    pub(super) obstacle: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +98,11 @@ impl Search {
             text += &format!(
                 "\n  not tried{here}: {untried}; raise `budget` or ANATOMY_SCHEDULES for more"
             );
+        }
+        if let Some(obstacle) = &self.obstacle {
+            text += &format!("\n  no warm starts, because {obstacle}");
+        } else if self.warm_runs > 0 {
+            text += &format!("\n  warm starts: {}", self.warm_runs);
         }
         text + &self.tally.describe() + &self.describe_gaps()
     }

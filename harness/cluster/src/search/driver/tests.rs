@@ -73,7 +73,7 @@ fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<
         tried.lock().extend(is_single.then(|| schedule.one_line()));
         run(schedule, test.0, test.1)
     };
-    let executor = Executor { run, directory: None, show_status: &drop, show_finding: &drop };
+    let executor = Executor { run, pool: None, show_status: &drop, show_finding: &drop };
     let outcome = search(&task, &executor);
     assert!(outcome.findings.is_empty());
     (tried.lock().clone(), outcome.summary.runs)

@@ -1,26 +1,19 @@
 //! Executes the runs of a search, in forked processes or on threads.
 
-use std::collections::VecDeque;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use harness_sim::fork::RunProcess;
+use harness_env::Lock;
 use serde::{Deserialize, Serialize};
 
+use super::pool::{Obstacle, Pool};
 use crate::model::config::Detail;
 use crate::model::outcome::different_notes;
 use crate::model::schedule::Schedule;
-use crate::runner::settings::jobs;
 use crate::runner::stall::INCONCLUSIVE;
 use crate::runner::threads::run_until_failure;
 use crate::search::shared::trace::{Execution, Trace};
 use crate::state::journal;
-
-/// A run's output is cut to this many bytes from its end.
-const OUTPUT_MAX: u64 = 16 << 20;
 
 pub(crate) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
 
@@ -34,7 +27,7 @@ impl Deadline {
         Deadline(limit.and_then(|limit| Instant::now().checked_add(limit)))
     }
 
-    fn remaining(self) -> Option<Duration> {
+    pub fn remaining(self) -> Option<Duration> {
         Some(self.0?.saturating_duration_since(Instant::now()))
     }
 
@@ -60,6 +53,8 @@ pub(crate) struct Trial {
     pub has_crashed: bool,
     /// Whether it got stuck in a way that a real system would not. That is neither a pass nor a failure.
     pub is_stuck: bool,
+    /// Whether it has started from a snapshot.
+    pub is_warm: bool,
 }
 
 impl Trial {
@@ -82,7 +77,7 @@ impl Trial {
     }
 
     /// The simulator and the Rust runtime print their reason last.
-    fn crashed(status: ExitStatus, output: &str, lines: &str) -> Self {
+    pub(super) fn crashed(status: ExitStatus, output: &str, lines: &str) -> Self {
         let reason = output.lines().rfind(|line| !line.trim().is_empty());
         let reason = reason.map(|line| format!(", after printing: {line}")).unwrap_or_default();
         Trial {
@@ -92,6 +87,10 @@ impl Trial {
             is_stuck: status.code() == Some(INCONCLUSIVE),
             ..Trial::default()
         }
+    }
+
+    pub fn has_passed(&self) -> bool {
+        self.failure.is_none() && self.gap.is_none()
     }
 
     /// Returns what tells its failure from others, or `None` if it has not failed.
@@ -119,26 +118,33 @@ impl Trial {
 
 pub(super) struct Executor<'a> {
     pub run: &'a Run<'a>,
-    /// Where forked runs leave their results. Without it, runs are threads.
-    pub directory: Option<&'a Path>,
+    /// Without it, runs are threads.
+    pub pool: Option<Lock<Pool>>,
     /// Takes a line about the progress of the search.
     pub show_status: &'a (dyn Fn(String) + Sync),
     /// Prints a finding at once, because a CI job can be stopped before the search ends.
     pub show_finding: &'a (dyn Fn(String) + Sync),
 }
 
-struct Fork {
-    process: Option<RunProcess>,
-    result: PathBuf,
-    output: PathBuf,
-    journal: PathBuf,
-    /// Names the process group, for the clean-up after the test is killed.
-    group: PathBuf,
-}
-
 impl Executor<'_> {
     pub fn shares_memory(&self) -> bool {
-        self.directory.is_none()
+        self.pool.is_none()
+    }
+
+    /// See [`Pool::lacks_baseline`].
+    pub fn lacks_baseline(&self, schedule: &Schedule) -> bool {
+        self.pool.as_ref().is_some_and(|pool| pool.lock().lacks_baseline(schedule))
+    }
+
+    /// See [`Pool::set_baseline`].
+    pub fn set_baseline(&self, schedule: &Schedule, cold: &Trial) {
+        if let Some(pool) = &self.pool {
+            pool.lock().set_baseline(schedule, cold);
+        }
+    }
+
+    pub fn obstacle(&self) -> Option<Obstacle> {
+        self.pool.as_ref()?.lock().obstacle()
     }
 
     pub fn run_one(&self, schedule: &Schedule, detail: Detail) -> Trial {
@@ -164,94 +170,19 @@ impl Executor<'_> {
         deadline: Deadline,
         announce: &(dyn Fn(usize) + Sync),
     ) -> Vec<Trial> {
-        let mut waiting = schedules.iter().enumerate().take_while(|_| !deadline.has_passed());
-        let Some(directory) = self.directory else {
-            // Nothing can end a thread.
-            let run = |(index, schedule)| {
-                announce(index);
-                (self.run)(schedule, detail)
-            };
-            return run_until_failure(waiting, run, is_last);
+        if let Some(pool) = &self.pool {
+            let trials =
+                pool.lock().run_until(self.run, schedules, detail, is_last, deadline, announce);
+            return trials.expect("cannot execute a run");
+        }
+        // Nothing can end a thread.
+        let waiting = schedules.iter().enumerate().take_while(|_| !deadline.has_passed());
+        let run = |(index, schedule)| {
+            announce(index);
+            (self.run)(schedule, detail)
         };
-        let jobs = jobs();
-        let mut running = VecDeque::new();
-        let mut trials = Vec::<Trial>::new();
-        while !trials.last().is_some_and(is_last) {
-            for (index, schedule) in waiting.by_ref().take(jobs - running.len()) {
-                let stem = directory.join((index % jobs).to_string());
-                running.push_back(self.fork(schedule, detail, &stem).expect("cannot start a run"));
-            }
-            let Some(fork) = running.pop_front() else { break };
-            announce(trials.len());
-            let trial = fork.finish(detail.has_report, deadline).expect("cannot execute a run");
-            let Some(trial) = trial else { break };
-            trials.push(trial);
-        }
-        trials
+        run_until_failure(waiting, run, is_last)
     }
-
-    fn fork(&self, schedule: &Schedule, detail: Detail, stem: &Path) -> io::Result<Fork> {
-        let [result, output, journal] =
-            ["json", "log", "journal"].map(|extension| stem.with_extension(extension));
-        for stale in [&result, &journal] {
-            fs::remove_file(stale).or_else(|error| {
-                if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) }
-            })?;
-        }
-        let process = RunProcess::start(&File::create(&output)?, || {
-            if detail.has_report {
-                journal::keep_journal(&journal);
-            }
-            let trial =
-                serde_json::to_vec(&(self.run)(schedule, detail)).expect("it has only plain data");
-            _ = io::stdout().flush();
-            // The parent reports an incomplete file.
-            _ = fs::write(&result, trial);
-        })?;
-        let group = stem.with_file_name(format!("{}.group", process.id()));
-        File::create(&group)?;
-        Ok(Fork { process: Some(process), result, output, journal, group })
-    }
-}
-
-impl Fork {
-    fn finish(mut self, needs_output: bool, deadline: Deadline) -> io::Result<Option<Trial>> {
-        let process = self.process.take().expect("it is finished once");
-        if let Some(limit) = deadline.remaining()
-            && !process.ends_within(limit)?
-        {
-            return Ok(None);
-        }
-        let status = process.wait()?;
-        let mut trial = match fs::read(&self.result) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                let journal =
-                    if self.journal.exists() { tail(&self.journal)? } else { String::new() };
-                Trial::crashed(status, &tail(&self.output)?, &journal)
-            }
-            bytes => serde_json::from_slice(&bytes?)?,
-        };
-        if needs_output {
-            trial.output = tail(&self.output)?;
-        }
-        Ok(Some(trial))
-    }
-}
-
-impl Drop for Fork {
-    fn drop(&mut self) {
-        self.process = None;
-        _ = fs::remove_file(&self.group);
-    }
-}
-
-pub(super) fn tail(path: &Path) -> io::Result<String> {
-    let mut file = File::open(path)?;
-    let skipped = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(OUTPUT_MAX)))?;
-    let mut bytes =
-        if skipped > 0 { format!("({skipped} bytes omitted)\n").into() } else { Vec::new() };
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Returns the words and the source location of a failure message, without what varies between runs.

@@ -14,7 +14,7 @@ mod recorder;
 mod scheduled;
 mod windows;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -36,8 +36,10 @@ use crate::hosts::user_code::user_code;
 use crate::model::config::Detail;
 use crate::model::kinds::{Action, Chaos};
 use crate::model::schedule::{Moment, Schedule, ordinal};
+use crate::search::shared::beginning::Beginning;
 use crate::search::shared::trace::{Start, Trace};
 use crate::state::conversations::Transfer;
+use crate::state::observer::observer;
 use crate::state::report::{EntryId, report};
 use crate::state::{self, world};
 
@@ -64,6 +66,7 @@ pub(crate) struct Injector {
     recorder: RefCell<Recorder>,
     /// `Some` while the only fault of a run with points lasts.
     reactions: RefCell<Option<Reactions>>,
+    has_lost_power: Cell<bool>,
     trace: RefCell<Trace>,
 }
 
@@ -87,6 +90,7 @@ impl Injector {
             calls: RefCell::default(),
             recorder: recorder.into(),
             reactions: RefCell::default(),
+            has_lost_power: Cell::new(false),
             trace: RefCell::default(),
         }
     }
@@ -97,7 +101,12 @@ impl Injector {
         self.windows.borrow_mut().open(window, target, kinds.to_vec());
         let allowances = kinds.iter().map(|kind| self.windows.borrow().allowance(window, *kind));
         self.trace.borrow_mut().allowances.extend(allowances);
-        self.start.get_or_init(|| world().now());
+        if self.start.set(world().now()).is_ok() {
+            self.trace.borrow_mut().beginning = has_programs().then(|| Beginning {
+                has_inputs: observer().update(|run| !run.inputs.is_empty()),
+                has_lost_power: self.has_lost_power.get(),
+            });
+        }
         let now = self.now();
         for (index, scheduled) in self.indexed() {
             if let Moment::Time(time) = scheduled.fault.moment
@@ -120,6 +129,10 @@ impl Injector {
         for (index, _) in self.indexed() {
             self.end_if(index, |own| own == window);
         }
+    }
+
+    pub fn note_power_loss(&self) {
+        self.has_lost_power.set(true);
     }
 
     /// Returns how many faults have started.
@@ -320,6 +333,13 @@ impl Injector {
     fn indexed(&self) -> impl Iterator<Item = (FaultIndex, &Scheduled)> {
         (0..).map(FaultIndex).zip(&self.faults)
     }
+}
+
+fn has_programs() -> bool {
+    #[cfg(feature = "programs")]
+    return harness_vtime::Snapshot::has_programs();
+    #[cfg(not(feature = "programs"))]
+    false
 }
 
 /// Pauses a process, and starts a fault after `delay`.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use harness_sim::Digest;
 use serde::{Deserialize, Serialize};
 
+use super::beginning::Beginning;
 use super::pins::Anchor;
 use super::points::Point;
 use crate::model::observed::Observed;
@@ -58,6 +59,8 @@ pub(crate) struct Trace {
     pub(crate) points: Vec<Point>,
     pub(crate) counts: Counts,
     pub(crate) observed: Observed,
+    /// `None` unless a program was running at the first `chaos` call. Without one, a snapshot would save little.
+    pub(crate) beginning: Option<Beginning>,
 }
 
 /// The totals of a run, including the points that were dropped.

@@ -8,6 +8,7 @@
 //! jobs gives each of them a `Server`, which forks in its place.
 
 mod run_process;
+mod watched;
 
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -23,7 +24,8 @@ use crate::process::task;
 use crate::state::with_run;
 
 pub use crate::thread::os::{cpu_time, is_run_process};
-pub use run_process::{RunProcess, kill_with_parent};
+pub use run_process::{RunProcess, first_readable, kill_with_parent};
+pub use watched::{Paused, pause};
 
 /// The thread of the run, and the one that waits for its end.
 const THREADS_MAX: usize = 2;
@@ -153,15 +155,20 @@ fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
     match unsafe { libc::fork() } {
         ..0 => Err(io::Error::last_os_error()),
         0 => {
-            // SAFETY: the call takes no pointer.
-            unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
-            if std::os::unix::process::parent_id() != parent {
-                exit(1);
-            }
+            die_with_parent(parent);
             IS_COPY.store(true, Ordering::Relaxed);
             Ok(None)
         }
         child => Ok(Some(child)),
+    }
+}
+
+/// Makes a new copy end with the thread that has forked it.
+fn die_with_parent(parent: u32) {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
+    if std::os::unix::process::parent_id() != parent {
+        exit(1);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, ExitStatus};
@@ -46,25 +46,15 @@ impl RunProcess {
         self.id
     }
 
-    /// Waits for at most `limit` of real time. Returns whether the copy has ended.
-    pub fn ends_within(&self, limit: Duration) -> io::Result<bool> {
+    /// Returns a descriptor that becomes readable when the copy has ended.
+    pub fn ending(&self) -> io::Result<OwnedFd> {
         // SAFETY: the call takes no pointer, and returns a new descriptor.
-        let fd = unsafe {
+        unsafe {
             match libc::syscall(libc::SYS_pidfd_open, self.id, 0) {
-                -1 => return Err(io::Error::last_os_error()),
-                fd => OwnedFd::from_raw_fd(fd as i32),
-            }
-        };
-        let mut interest = libc::pollfd { fd: fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
-        let millis = limit.as_millis().try_into().unwrap_or(i32::MAX);
-        // SAFETY: the pointer is valid for one element.
-        while unsafe { libc::poll(&raw mut interest, 1, millis) } < 0 {
-            let error = io::Error::last_os_error();
-            if error.kind() != io::ErrorKind::Interrupted {
-                return Err(error);
+                -1 => Err(io::Error::last_os_error()),
+                fd => Ok(OwnedFd::from_raw_fd(fd as i32)),
             }
         }
-        Ok(interest.revents != 0)
     }
 
     /// Waits until the copy has ended.
@@ -84,6 +74,25 @@ impl Drop for RunProcess {
         // SAFETY: the call takes no pointer. Linux does not reuse a group's ID while it has members.
         unsafe { libc::killpg(self.id, libc::SIGKILL) };
     }
+}
+
+/// Waits until a descriptor is readable, and returns its index. Returns `None` after `limit` of real time.
+pub fn first_readable(
+    fds: &[BorrowedFd<'_>],
+    limit: Option<Duration>,
+) -> io::Result<Option<usize>> {
+    let entry =
+        |fd: &BorrowedFd| libc::pollfd { fd: fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
+    let mut entries = Vec::from_iter(fds.iter().map(entry));
+    let millis = limit.map_or(-1, |limit| limit.as_millis().try_into().unwrap_or(i32::MAX));
+    // SAFETY: the pointer is valid for that many elements.
+    while unsafe { libc::poll(entries.as_mut_ptr(), entries.len() as libc::nfds_t, millis) } < 0 {
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    Ok(entries.iter().position(|entry| entry.revents != 0))
 }
 
 /// Makes the kernel kill a command's process when the thread that spawns it ends.

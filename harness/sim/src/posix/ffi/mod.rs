@@ -62,7 +62,7 @@ use super::Result;
 use crate::posix::socket_abi::Errno;
 
 pub(super) use files::{FileId, unlock};
-pub(super) use seccomp::deny_raw_sockets;
+pub(crate) use seccomp::deny_raw_sockets;
 
 /// A function of the C library.
 struct Symbol {

@@ -1,65 +1,41 @@
-//! Compares a PostgreSQL test in `sim()` with the same test on a real server, and measures a search.
+//! Compares a PostgreSQL test in `sim()` with the same test on a real server, and measures searches.
 //!
 //! `cargo bench -p example-programs -- [test] [search]`. CPU times include all child processes.
 #![allow(unsafe_code, reason = "calls C functions")]
 #![expect(clippy::disallowed_methods, reason = "measures real processes")]
+
+mod cpu;
+mod searches;
 
 use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anatomy_cluster::{Chaos, Postgres, Result, Sim, sim};
-use tokio::time::{sleep, timeout};
+use anatomy_cluster::{Postgres, Result, sim};
+use tokio::time::sleep;
 use tokio_postgres::{Client, NoTls};
+
+use crate::cpu::CpuClock;
 
 const SCHEMA: &str = "create table if not exists orders (id serial, key text unique)";
 const REPEATS: usize = 9;
 const NOBODY: u32 = 65_534;
 
 fn main() {
+    if searches::search_if_requested() {
+        return;
+    }
     let words = Vec::from_iter(std::env::args().skip(1).filter(|word| !word.starts_with('-')));
     let is_selected = |name: &str| words.is_empty() || words.iter().any(|word| word == name);
-    // A search forks its runs only from a `#[test]`, which it recognises by the name of its thread.
     if is_selected("search") {
-        let search = std::thread::Builder::new().name("search".to_owned()).spawn(measure_search);
-        // In the search's worker, the thread ends by unwinding.
-        if search.unwrap().join().is_err() {
-            return;
-        }
+        searches::compare();
     }
     if is_selected("test") {
         compare_with_a_real_server();
     }
-}
-
-fn measure_search() {
-    let start = Instant::now();
-    let before = cpu_time();
-    let runs = sim().search(order_is_stored_once).runs;
-    let per_minute = runs as f64 * 60.0 / (cpu_time() - before).as_secs_f64();
-    println!("search: {per_minute:.0} runs per CPU minute; {runs} runs in {:.0?}", start.elapsed());
-}
-
-async fn order_is_stored_once(sim: Sim) -> Result {
-    let postgres = Postgres::new().sql(SCHEMA);
-    let url = postgres.url("db");
-    sim.program("db", postgres).await;
-    sim.chaos("db", &[Chaos::Kill, Chaos::PowerLoss, Chaos::LostReply]);
-    let attempt = async |query| {
-        let rows = async { Ok(connect(&url).await?.execute(query, &[]).await?) };
-        timeout(Duration::from_secs(2), rows).await?
-    };
-    let limit = Duration::from_secs(300);
-    sim.eventually(limit, async || {
-        attempt("insert into orders (key) values ('k') on conflict do nothing").await
-    })
-    .await?;
-    sim.heal();
-    assert_eq!(sim.eventually(limit, async || attempt("select from orders").await).await?, 1);
-    Ok(())
 }
 
 fn compare_with_a_real_server() {
@@ -138,27 +114,10 @@ async fn insert(client: &Client) -> Result {
 fn median_cpu_time(mut run: impl FnMut()) -> Duration {
     let mut times = Vec::new();
     for _ in 0..REPEATS {
-        let before = cpu_time();
+        let clock = CpuClock::start();
         run();
-        times.push(cpu_time() - before);
+        times.push(clock.elapsed());
     }
     times.sort();
     times[REPEATS / 2]
-}
-
-/// Returns the CPU time of this process and of all that it has waited for.
-fn cpu_time() -> Duration {
-    let mut total = Duration::ZERO;
-    for who in [libc::RUSAGE_SELF, libc::RUSAGE_CHILDREN] {
-        // SAFETY: all zeros are a valid `rusage`, and the call writes only to it.
-        let usage = unsafe {
-            let mut usage: libc::rusage = std::mem::zeroed();
-            libc::getrusage(who, &raw mut usage);
-            usage
-        };
-        for time in [usage.ru_utime, usage.ru_stime] {
-            total += Duration::new(time.tv_sec as u64, time.tv_usec as u32 * 1000);
-        }
-    }
-    total
 }

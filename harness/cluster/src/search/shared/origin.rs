@@ -1,0 +1,93 @@
+//! An *origin* is a run that stops at its first `chaos` call, and then continues a copy of itself for each order.
+//!
+//! The driver sends an [`Order`], and gets a [`Reply`] when the copy has ended and the snapshot is ready for the next
+//! one. The copy leaves its result like any other run. If it crashes, the origin ends without a reply.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::model::config::Detail;
+use crate::model::schedule::Schedule;
+
+/// A run that the driver asks for.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Order {
+    pub schedule: Schedule,
+    pub detail: Detail,
+}
+
+/// The error says why the run cannot be copied, and ends the origin.
+pub(crate) type Reply = Result<(), String>;
+
+pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+    stream.write_all((serde_json::to_string(message)? + "\n").as_bytes())
+}
+
+/// The two sides take turns, so the buffer never takes a part of a later message.
+pub(crate) fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
+    let mut line = String::new();
+    BufReader::new(stream).read_line(&mut line)?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+#[cfg(feature = "programs")]
+pub(crate) use copies::{become_origin, serve};
+
+#[cfg(feature = "programs")]
+mod copies {
+    use std::io;
+    use std::os::unix::net::UnixStream;
+
+    use harness_env::Lock;
+    use harness_sim::fork::{self, Paused};
+    use harness_vtime::{Inherited, Snapshot};
+
+    use super::{Order, Reply, receive, send};
+    use crate::state::directory::directory;
+
+    static DRIVER: Lock<Option<(UnixStream, Inherited)>> = Lock::new(None);
+
+    /// Makes the next run of this process an origin.
+    pub(crate) fn become_origin(driver: UnixStream) {
+        let inherited = Inherited::now().expect("a search has read /proc before");
+        *DRIVER.lock() = Some((driver, inherited));
+    }
+
+    /// In an origin, this returns only in the copies, each with its order. In any other run it returns `None`.
+    pub(crate) fn serve() -> Option<Order> {
+        let (driver, inherited) = DRIVER.lock().take()?;
+        fork::pause(move |paused| match copy_for_each_order(paused, &driver, &inherited) {
+            Ok(order) => Some(order),
+            Err(error) => {
+                _ = send(&driver, &Reply::Err(error.to_string()));
+                fork::exit(1)
+            }
+        })
+    }
+
+    fn copy_for_each_order(
+        paused: &Paused,
+        driver: &UnixStream,
+        inherited: &Inherited,
+    ) -> io::Result<Order> {
+        if let Some(obstacle) = paused.obstacle() {
+            return Err(io::Error::other(obstacle));
+        }
+        if directory().exists() {
+            return Err(io::Error::other("a host or a pod has files outside of a program's disk"));
+        }
+        let mut snapshot = Snapshot::take(inherited)?;
+        loop {
+            let order = receive(driver)?;
+            match paused.fork()? {
+                None => return snapshot.resume().map(|()| order),
+                Some(status) if status.success() => snapshot.repair()?,
+                Some(_) => fork::exit(1),
+            }
+            send(driver, &Reply::Ok(()))?;
+        }
+    }
+}

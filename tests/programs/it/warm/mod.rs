@@ -1,0 +1,198 @@
+//! A search starts its runs from a snapshot, if that gives the same results as a cold start.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use anatomy_cluster::{Chaos, Program, Result, Search, Sim, sim};
+use tokio::time::{sleep, timeout};
+
+use crate::postgres::{connect, installed};
+use crate::processes::reaches;
+use crate::{assert_contains, ledger, rerun, secs, shell};
+
+const PYTHON: &str = "python3";
+const PATIENCE: Duration = Duration::from_secs(200);
+
+/// Calls `test` in a process in which each warm run is repeated cold, and compared.
+fn verify(test: impl FnOnce()) {
+    if std::env::var("CHILD").is_ok() {
+        return test();
+    }
+    let mut child = rerun(std::thread::current().name().unwrap(), "");
+    let output = child.env("ANATOMY_WARM", "verify").env("ANATOMY_JOBS", "2").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_contains(String::from_utf8_lossy(&output.stdout), "1 passed");
+}
+
+#[track_caller]
+fn assert_warm(search: &Search, runs_min: usize) {
+    let summary = search.to_string();
+    let count = summary.lines().find_map(|line| line.strip_prefix("  warm starts: "));
+    assert!(count.is_some_and(|count| count.parse::<usize>().unwrap() >= runs_min), "{summary}");
+}
+
+fn python(script: &str) -> Program {
+    Program::new(PYTHON).args(["-S", "-c", &[include_str!("server.py"), script].concat()])
+}
+
+/// Adds the response to the notes, which a warm and a cold run have to share.
+async fn note_response(sim: Sim, path: &str) -> Result {
+    let get = async || timeout(secs(60), sim.get(&format!("http://app{path}"))).await?;
+    sim.note(path, sim.eventually(PATIENCE, get).await?.body());
+    Ok(())
+}
+
+#[test]
+fn copy_has_the_kernel_state_of_its_original() {
+    require!(PYTHON);
+    verify(|| {
+        let search = sim().budget(10).search(async |sim| {
+            sim.program("app", python(include_str!("kernel.py"))).await;
+            sim.chaos("app", &[Chaos::Pause, Chaos::Kill]);
+            note_response(sim, "/use/once").await?;
+            note_response(sim, "/use/twice").await
+        });
+        assert_warm(&search, 6);
+    });
+}
+
+#[test]
+fn no_change_of_a_file_reaches_the_next_run() {
+    require!(PYTHON);
+    verify(|| {
+        // Without any fault point, all runs try other inputs.
+        let search = sim().budget(40).search(async |sim| {
+            sim.program("app", python(include_str!("files.py"))).await;
+            note_response(sim, "/show/before").await?;
+            sim.chaos("app", &[Chaos::DnsFailure]);
+            let change = sim.input("change", 0..1400);
+            note_response(sim, "/show/unchanged").await?;
+            note_response(sim, &format!("/change/{change}")).await?;
+            note_response(sim, "/show/changed").await?;
+            sim.heal();
+            sim.chaos("app", &[Chaos::ClockSkew]);
+            sleep(secs(1)).await;
+            Ok(())
+        });
+        assert_warm(&search, 10);
+    });
+}
+
+#[test]
+fn postgres_and_an_open_connection_recover_as_in_a_cold_run() {
+    require!(installed());
+    verify(|| {
+        let search = sim().budget(16).search(async |sim| {
+            let postgres = anatomy_cluster::Postgres::new().sql("create table t (id serial)");
+            sim.program("db", postgres).await;
+            let client = connect().await?;
+            client.batch_execute("begin; insert into t default values").await?;
+            sim.chaos("db", &[Chaos::Kill, Chaos::PowerLoss, Chaos::FailingDisk]);
+            let commit = timeout(secs(5), client.batch_execute("commit")).await;
+            sim.heal();
+            let count = async || Ok(connect().await?.execute("select from t", &[]).await?);
+            let count = sim.eventually(PATIENCE, count).await?;
+            assert!(count == 1 || !matches!(commit, Ok(Ok(()))));
+            sim.note("rows", count);
+            Ok(())
+        });
+        assert_warm(&search, 10);
+    });
+}
+
+#[test]
+fn input_before_chaos_gets_its_own_snapshot() {
+    require!();
+    verify(|| {
+        let search = sim().budget(12).search(async |sim| {
+            let word = sim.input("word", 0..1_000_000);
+            sim.program("app", ledger::ledger()).await;
+            sim.note("word", word);
+            sim.chaos("app", &[Chaos::Kill, Chaos::PowerLoss]);
+            note_response(sim, "/transfer").await
+        });
+        assert_warm(&search, 5);
+    });
+}
+
+#[test]
+fn state_that_cannot_be_copied_makes_the_search_cold_and_says_why() {
+    require!();
+    let search = sim().budget(4).search(async |sim| {
+        sim.program("app", shell("(sleep 9999; true); true"));
+        sleep(secs(1)).await;
+        sim.chaos("app", &[Chaos::Kill, Chaos::Pause]);
+        sleep(secs(5)).await;
+        Ok(())
+    });
+    assert_eq!(search.runs, 4);
+    assert_contains(search, "no warm starts, because the program on app has a subprocess");
+}
+
+/// A cold run is a child of the search's worker, and a warm one is a grandchild.
+fn is_warm_run(worker: u32) -> bool {
+    ![std::process::id(), std::os::unix::process::parent_id()].contains(&worker)
+}
+
+#[test]
+fn difference_in_the_baseline_makes_the_search_cold() {
+    require!();
+    let worker = std::process::id();
+    let search = sim().budget(4).search(async |sim| {
+        sim.program("app", ledger::ledger()).await;
+        sim.chaos("app", &[Chaos::Kill]);
+        sim.note("warm", is_warm_run(worker));
+        note_response(sim, "/balances").await
+    });
+    assert_contains(search, "no warm starts, because a warm run of the baseline differs");
+}
+
+#[test]
+fn failure_or_crash_of_only_a_warm_run_is_not_reported() {
+    require!();
+    let worker = std::process::id();
+    for (crashes, reason) in [(false, "differs from the cold one"), (true, "has crashed")] {
+        let search = sim().budget(6).search(async |sim| {
+            sim.program("app", ledger::ledger()).await;
+            sim.chaos("app", &[Chaos::Kill]);
+            let is_served =
+                matches!(timeout(secs(1), sim.get("http://app/balances")).await, Ok(Ok(_)));
+            if is_served || !is_warm_run(worker) {
+                return Ok(());
+            }
+            if crashes { std::process::abort() } else { Err("only warm".into()) }
+        });
+        assert_eq!(search.runs, 6);
+        assert_contains(search, reason);
+    }
+}
+
+#[test]
+fn no_snapshot_outlives_a_killed_search() {
+    require!();
+    if let Ok(mark) = std::env::var("CHILD") {
+        let worker = std::process::id();
+        sim().time_limit(secs(1 << 24)).search(async |sim| {
+            sim.program("app", shell("sleep 9999; true").arg(&mark));
+            sleep(secs(1)).await;
+            sim.chaos("app", &[Chaos::Pause]);
+            if is_warm_run(worker) {
+                sim.program(
+                    "busy",
+                    shell("while sleep 0.01; do :; done").arg(format!("busy-{mark}")),
+                );
+                sleep(secs(9000)).await;
+            }
+            sleep(secs(1)).await;
+            Ok(())
+        });
+    }
+    let mark = format!("mark-of-snapshot-{}", std::process::id());
+    let mut child = rerun("warm::no_snapshot_outlives_a_killed_search", &mark);
+    let directory = tempfile::tempdir().unwrap();
+    child.env("TMPDIR", directory.path()).env("ANATOMY_JOBS", "1").stdout(Stdio::null());
+    let mut child = child.spawn().unwrap();
+    let has_started = reaches(&format!("busy-{mark}"), 1);
+    child.kill().and_then(|()| child.wait()).unwrap();
+    assert!(has_started && reaches(&mark, 0));
+}
