@@ -82,7 +82,7 @@ pub fn explain(runs: &Runs, plan: &Plan) -> Result<Explanation, String> {
         severity: base.severity,
         target,
         reaches,
-        since: base.since(target),
+        since: base.start_of(target),
         digest: base.digest.clone(),
         replay: base.replay.clone(),
         impact: base.impact.clone(),

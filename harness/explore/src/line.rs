@@ -39,4 +39,14 @@ impl Line {
         let causes = Vec::new();
         Line { kind, at, depth, text, basis, step: None, state: None, causes, in_loop: false }
     }
+
+    /// Whether it tells a step of the scenario, or the end of one.
+    pub fn is_input(&self) -> bool {
+        self.step.is_some() || matches!(self.kind, LineKind::Step | LineKind::InForce)
+    }
+
+    /// Returns its mark in the output.
+    pub fn mark(&self) -> &'static str {
+        self.basis.mark(self.is_input())
+    }
 }

@@ -19,9 +19,11 @@ pub enum Basis {
 }
 
 impl Basis {
-    /// Returns its mark in the output.
-    pub fn name(self) -> &'static str {
+    /// Returns the mark of a statement in the output. A step is an input, and never a result.
+    pub(crate) fn mark(self, is_input: bool) -> &'static str {
         match self {
+            Basis::Tested if is_input => "tested input",
+            _ if is_input => "input",
             Basis::Observed => "observed",
             Basis::Tested => "tested",
             Basis::Untested => "not tested",
@@ -36,9 +38,19 @@ pub struct Sentence {
     pub text: String,
     /// What it rests on.
     pub basis: Basis,
+    /// Whether it tells steps of the scenario.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_input: bool,
     /// The whole story as data, on the first sentence of an explanation. Format 1 stores it there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) attribution: Option<Box<Attribution>>,
+}
+
+impl Sentence {
+    /// Returns its mark in the output.
+    pub fn mark(&self) -> &'static str {
+        self.basis.mark(self.is_input)
+    }
 }
 
 /// Names the target of an analysis: `total`, or `the outage of pay`.
@@ -53,7 +65,7 @@ pub(crate) fn sentence(basis: Basis, mut text: String) -> Sentence {
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    Sentence { text: text + ".", basis, attribution: None }
+    Sentence { text: text + ".", basis, is_input: false, attribution: None }
 }
 
 /// Describes an event without the error messages, addresses and counts of its log line.

@@ -80,10 +80,15 @@ pub(crate) fn timeline(
     let lines = split_at_headings(lines, &headings);
     let mut legend = Vec::new();
     if run.severity != Severity::Ok && !run.impact.is_empty() {
-        legend.push("journey: one kind of request");
+        legend.push("journey: one kind of request".to_owned());
     }
     if (0..lines.len()).any(|n| !distant_causes(&lines, n).is_empty()) {
-        legend.push("[A] labels a cause · (from A): caused by A · (with A): also by A");
+        legend.push("[A] labels a cause · (from A): caused by A · (with A): also by A".into());
+    }
+    let uncounted = scenario.workload.journeys.iter().filter(|journey| !journey.mesh);
+    let uncounted = Vec::from_iter(uncounted.map(|journey| &*journey.name));
+    if run.severity == Severity::Total && !uncounted.is_empty() {
+        legend.push(format!("“total” does not count {}", uncounted.join(", ")));
     }
     Timeline { legend: legend.join(" · "), items: items(scenario, run, &lines, &headings) }
 }
@@ -186,12 +191,13 @@ fn items(scenario: &Scenario, run: &RunSummary, lines: &[Line], headings: &[Head
 fn distant_causes(lines: &[Line], n: usize) -> BTreeSet<usize> {
     let line = &lines[n];
     let above = Vec::from_iter(std::iter::successors(Some(n), |n| parent(lines, *n)));
-    // An end names its step.
-    let causes =
-        line.causes.iter().copied().filter(|it| line.kind != LineKind::End && !above.contains(it));
-    causes
-        .filter(|it| lines.get(*it).is_some_and(|cause| !(cause.in_loop && line.in_loop)))
-        .collect()
+    // An end names the step that it ends.
+    let is_implied = |cause: &Line| {
+        (cause.in_loop && line.in_loop)
+            || (line.kind == LineKind::End && cause.kind != LineKind::End)
+    };
+    let causes = line.causes.iter().copied().filter(|cause| !above.contains(cause));
+    causes.filter(|n| lines.get(*n).is_some_and(|cause| !is_implied(cause))).collect()
 }
 
 fn with_letters(lines: &[Line]) -> Vec<Line> {

@@ -141,12 +141,14 @@ impl Namespace {
         );
     }
 
-    /// Records that updates have stopped forever. linkerd logged nothing here.
-    pub(super) fn freeze(&self, error: &(dyn Error + 'static)) {
+    /// Records that updates have stopped forever. linkerd logged nothing here. `unwatched` is the
+    /// time since the last stream was closed, if the error is in the list that followed.
+    pub(super) fn freeze(&self, error: &(dyn Error + 'static), unwatched: Option<Duration>) {
         self.health.lock().frozen = Some(error.to_string());
         let ns = &self.name;
         tracing::info!(
             kind = "mesh.namer.frozen", namespace = %ns, meta.null = null_reference(error),
+            meta.unwatched = unwatched.map(|time| time.as_secs_f64()),
             "the mesh's cache of namespace {ns} is stale from now on (linkerd logs nothing): \
              {error}"
         );

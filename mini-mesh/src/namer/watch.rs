@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Env;
+use tokio::time::Instant;
 
 use crate::backoff::ExponentialJittered;
 use crate::k8s::{Api, ApiError, EndpointsList, Event, WatchResponse};
@@ -37,8 +38,8 @@ pub async fn run(env: Env, api: Api, namespace: Arc<Namespace>) {
         }
     };
     let waits = ExponentialJittered::new(WATCH_BACKOFF.0, WATCH_BACKOFF.1, stream("watch"));
-    let mut follower =
-        Follower { api, waits, consumer: EventConsumer { namespace, stopped: false } };
+    let consumer = EventConsumer { namespace, stopped: false, closed: None };
+    let mut follower = Follower { api, waits, consumer };
     if let Err(error) = follower.follow(version).await {
         follower.consumer.stop(&error);
     }
@@ -58,6 +59,8 @@ async fn initialize(
 struct EventConsumer {
     namespace: Arc<Namespace>,
     stopped: bool,
+    /// When the server closed the last stream, while a list takes that stream's place.
+    closed: Option<Instant>,
 }
 
 impl EventConsumer {
@@ -83,7 +86,7 @@ impl EventConsumer {
     fn stop(&mut self, error: &(dyn std::error::Error + 'static)) {
         if !self.stopped {
             self.stopped = true;
-            self.namespace.freeze(error);
+            self.namespace.freeze(error, self.closed.map(|at| at.elapsed()));
         }
     }
 }
@@ -125,12 +128,20 @@ impl Follower {
                 Err(error) => self.wait_after(error).await?,
             }
         };
-        let mut last = None;
+        let (mut last, mut is_refused) = (None, false);
         while let Some(events) = stream.next().await? {
             for event in &events {
+                is_refused = matches!(event, Event::Error(_));
+                if !is_refused {
+                    self.consumer.closed = None;
+                }
                 self.consumer.consume(event);
                 last = event.resource_version().map(str::to_owned);
             }
+        }
+        // After an ERROR event, the list still takes the place of the stream before this one.
+        if !is_refused {
+            self.consumer.closed = Some(Instant::now());
         }
         Ok(last)
     }

@@ -53,7 +53,7 @@ fn heavy_delay_is_named_beside_a_harmless_stop_or_maintenance() {
     let slow = "action = 'slow-disk'\non = 'etcd-1, etcd-2'\namount = '4s'\nduration = '70s'";
     for other in ["action = 'power-off'\non = 'etcd-1'", "action = 'etcd-rolling-restart'"] {
         let story = etcd_story("heavy", 1, &[("+19s", other), ("+20s", slow)]);
-        let (_, chain) = story.split_once("not tested").expect(&story);
+        let (_, chain) = story.split_once("No record links").expect(&story);
         assert!(
             chain.contains("each disk access") && !linked(&story).contains("12:00:19"),
             "{story}"
@@ -104,7 +104,7 @@ fn request_that_a_pod_has_got_did_not_go_to_its_predecessor() {
         &["run", &mesh_scenario(&folder)],
         &[
             "api is overloaded",
-            "observed At 12:00:50 team rolls out",
+            "input At 12:00:50 team rolls out",
             "the failures: at 12:00:05 team deploys api v2.",
         ],
     );
@@ -158,8 +158,7 @@ fn explain_finds_the_cause_that_no_record_names() {
     let drop = step("+12s", &format!("action = 'drop-connections'\n{path}"));
     let shop = Shop::with("unlinked", &[CALLS, &loss, &drop].concat());
     let cache = shop.folder.join("cache").to_string_lossy().into_owned();
-    let told = "after 3 s. tested Experiments show that these steps cause or worsen the failures: \
-                at 12:00:12 the connections between";
+    let told = "after 3 s. tested input At 12:00:12 the connections between";
     shop.prints("explain", &["--cache", &cache], &[told]);
 }
 
@@ -201,7 +200,7 @@ fn upgrade_of_the_masters_is_named_beside_a_fault_or_other_maintenance() {
         );
         let page = shop.prints("run", &[], &["12:00:20 team begins to upgrade the masters"]);
         assert!(
-            linked(&page).contains("upgrade the masters") && !page.contains("ends after"),
+            linked(&page).contains("upgrade the masters") && !page.contains("which ends"),
             "{page}"
         );
     }
@@ -222,7 +221,10 @@ fn scale_down_deletes_the_pod_of_a_node_without_power_too() {
         ("+22s", "action = 'scale'\nservice = 'cart'\nreplicas = 0".to_owned()),
     ];
     let story = story_of("scale-lost", &steps, &[]);
-    assert!(story.contains("team scales cart to 0; then cart has no ready pod"), "{story}");
+    assert!(
+        story.contains("team scales cart to 0. observed Then cart has no ready pod"),
+        "{story}"
+    );
 }
 
 #[test]
@@ -242,9 +244,9 @@ fn tested_end_keeps_the_fault_for_which_the_repair_has_waited() {
     shop.write("shop.toml", &text.replace("+90s", "+150s"));
     let cache = shop.folder.join("cache").to_string_lossy().into_owned();
     let told = [
-        "ends after team scales cart to 1 at 12:00:20",
+        "tested input At 12:00:20 team scales cart to 1, which lets the outage end",
         "cart pods cannot pull their image",
-        "observed At 12:00:02 node-1, node-2 cannot pull any image for 50 s",
+        "input At 12:00:02 node-1, node-2 cannot pull any image for 50 s",
     ];
     shop.prints("explain", &["--cache", &cache], &told);
 }

@@ -63,11 +63,9 @@ fn tested_setting_without_a_state_is_latent_and_in_the_story() {
     let (_, found) = explained("latent-setting");
     let latent = found["armed"].as_array().expect("latent conditions");
     assert!(matches!(&latent[..], [only] if only["on"] == "platform"), "{latent:#?}");
-    let story = found["story"].to_string();
-    assert!(
-        story.contains("cause or worsen the failures: at 09:00:05 platform patches"),
-        "{story}"
-    );
+    let mut story = found["story"].as_array().expect("sentences").iter();
+    let patch = story.find(|it| it["text"].to_string().contains("At 09:00:05 platform patches"));
+    assert!(patch.is_some_and(|it| it["basis"] == "tested"), "{:#}", found["story"]);
 }
 
 #[test]

@@ -41,6 +41,7 @@ mod stale_routes;
 mod stored;
 mod stories;
 mod story_causes;
+mod story_claims;
 mod test_changes;
 mod test_command;
 mod test_containers;

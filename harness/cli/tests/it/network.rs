@@ -133,7 +133,7 @@ fn egress_policy_without_dns_fails_calls_and_warns() {
 
     let services =
         "service = [{ name = 'web', calls = ['cart'] }, { name = 'dns', role = 'dns' }]\n";
-    let expected = ["observed At 12:00:10 team applies", "drops the packets to dns"];
+    let expected = ["input At 12:00:10 team applies", "drops the packets to dns"];
     Shop::with("net-dns-role", &format!("{services}{apply}")).prints("run", &[], &expected);
 }
 

@@ -120,7 +120,7 @@ fn policy_that_breaks_during_another_fault_has_its_own_time() {
     let shop = Shop::with("proxy-late-policy", &steps.concat());
     let text = std::fs::read_to_string(&shop.file).expect("the scenario");
     shop.write("shop.toml", &text.replace("[\"web\"]", "['web', 'cart']"));
-    let expected = "spec.ingress = []; then a NetworkPolicy drops the packets to cart";
+    let expected = "spec.ingress = []. observed Then a NetworkPolicy drops the packets to cart";
     shop.prints("run", &[], &[expected]);
 }
 

@@ -296,8 +296,7 @@ fn exit_of_a_server_is_linked_and_no_other_fault_is_blamed() {
         let flip = r#""flip-bit", on = "other", file = "data""#;
         let text = text.replace(flip, &format!("{harmless}, on = 'other'"));
         std::fs::write(&file, text.replace("HARM", &format!("action = {harm}"))).expect("a file");
-        let page =
-            super::shop::prints(&["run", &file], &[&format!("observed At 12:00:20 {cause}")]);
+        let page = super::shop::prints(&["run", &file], &[&format!("At 12:00:20 {cause}")]);
         let story = super::stories::linked(&page);
         assert_eq!(
             page.contains("; at 12:00:20 a thread on store stops"),
@@ -337,8 +336,7 @@ step = [
         &["run", &file],
         &["to the failures: at 12:00:10 sleep on other is paused"],
     );
-    let told = "tested Experiments show that these steps cause or worsen the failures: \
-                at 12:00:20 python3 on store is killed.";
+    let told = "tested input At 12:00:20 python3 on store is killed";
     let page = super::shop::prints(&["explain", &file, "--cache", &cache], &[told]);
     assert!(!page.contains("pause fault ends"), "{page}");
 }

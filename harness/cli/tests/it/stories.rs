@@ -26,9 +26,9 @@ fn each_outage_has_its_own_candidate_end_and_node() {
     let file = scenario("later-outage");
     let expected = [
         "for pay failed, a partial outage;",
-        "observed At 12:00:10 ops scales bank to 0; then bank has no ready pod.",
-        "after 2 s. observed At 12:02:00 the pods of find are paused for 90 s.",
-        "observed At 12:01:20 ops scales bank to 1;",
+        "input At 12:00:10 ops scales bank to 0. observed Then bank has no ready pod;",
+        "to bank. input At 12:02:00 the pods of find are paused for 90 s.",
+        "input At 12:01:20 ops scales bank to 1.",
         "bank has a ready pod",
         "At 12:03:30 the pause fault ends",
         "candidates 12:00:10: ops scales bank to 0 12:02:00: the pods of find are paused",
@@ -41,11 +41,13 @@ fn each_outage_has_its_own_candidate_end_and_node() {
         "1. 12:00:10 ops scales bank to 0",
         "2. 12:00:10 bank has no ready pod ← 1",
         "3. 12:00:10 requests find no route to bank ← 2",
-        "4. 12:02:00 the pods of find are paused for 90 s",
-        "5. 12:02:00 requests to find time out ← 4",
-        "6. 12:03:20, untested the pods of idle are paused for 11 s",
-        "7. 12:00:10–12:01:20 Outage of 1 min 10 s for pay ← 3",
-        "8. 12:02:00–12:03:30 Outage of 1 min 30 s for find ← 5",
+        "4. 12:01:20, repair ops scales bank to 1",
+        "5. 12:01:22 bank has a ready pod ← 4",
+        "6. 12:02:00 the pods of find are paused for 90 s",
+        "7. 12:02:00 requests to find time out ← 6",
+        "8. 12:03:20, untested the pods of idle are paused for 11 s",
+        "9. 12:00:10–12:01:20 Outage of 1 min 10 s for pay ← 3",
+        "10. 12:02:00–12:03:30 Outage of 1 min 30 s for find ← 7",
     ];
     assert_eq!(graph(&page), expected);
     for text in [
@@ -73,10 +75,10 @@ fn rule_that_prolongs_an_outage_is_in_the_story_and_follows_its_trigger() {
     let expected = [
         ", but in the first 10 s,",
         "timed out at cart, after 3 s.",
-        "tested Experiments show that these steps cause or worsen the failures: \
-         at 12:00:10 the pods of cart are paused for 25 s; at 12:00:",
+        "tested input At 12:00:10 the pods of cart are paused for 25 s",
         "rule bot triggers (journeys.visits.success < 0.2 for 8 s)",
-        "assumed rule bot patches service/cart to set spec.selector.app = none; then the cart Service",
+        "assumed rule bot patches service/cart to set spec.selector.app = none (worsens the outage \
+         in this run). tested Then the cart Service",
         "without rule bot (step.2=off)",
         "Makes it longer or worse: step.2",
         "12:00:10 team: pause does not run",
@@ -122,7 +124,7 @@ fn outage_that_outlasts_a_pull_error_by_the_back_off_ends_with_a_ready_pod() {
     shop.write("shop.toml", &text.replace("+90s", "+200s"));
     let expected = [
         "to 12:02:42",
-        "observed At 12:00:05 node-1, node-2 cannot pull any image",
+        "input At 12:00:05 node-1, node-2 cannot pull any image",
         "cart pods cannot pull their image",
         "cart has a ready pod",
     ];
@@ -136,7 +138,7 @@ fn story_has_pod_states_with_a_real_etcd() {
         return;
     }
     let scale = step("+5s", "action = 'scale'\nservice = 'cart'\nreplicas = 0");
-    let expected = ["team scales cart to 0; then cart has no ready pod"];
+    let expected = ["team scales cart to 0. observed Then cart has no ready pod"];
     Shop::with("real-etcd", &[CALLS, &scale].concat()).prints(
         "run",
         &["--program", "etcd=etcd"],
@@ -176,7 +178,7 @@ fn short_fault_before_a_mistake_is_no_cause_of_its_outage() {
     let page = shop.prints(
         "explain",
         &["--cache", &cache],
-        &["team scales cart to 0; then cart has no ready pod"],
+        &["team scales cart to 0. tested Then cart has no ready pod"],
     );
     assert!(!page.contains("does not happen without the pause step"), "{page}");
 }
@@ -188,7 +190,7 @@ fn network_policy_and_local_traffic_drop_calls() {
     let deny = step("+10s", &format!("action = 'apply'\nmanifest = '{policy}'"));
     let allow = step("+40s", "action = 'delete'\nobject = 'networkpolicy/deny'");
     let expected = [
-        "observed At 12:00:10 team applies networkpolicy/deny;",
+        "input At 12:00:10 team applies networkpolicy/deny. observed",
         "a NetworkPolicy drops the packets to cart",
         "the last dropped request to cart times out",
         "to the failures: at 12:00:40 team deletes networkpolicy/deny",
@@ -362,7 +364,7 @@ fn chain_has_the_state_of_most_failures_and_not_the_gap_of_its_rollout() {
     shop.prints(
         "run",
         &[],
-        &["got an error at cart", "observed At 12:00:10 team rolls out errors = 90% to cart."],
+        &["got an error at cart", "input At 12:00:10 team rolls out errors = 90% to cart."],
     );
 }
 
@@ -375,7 +377,8 @@ pub fn story_of(name: &str, steps: &[(&str, String)], expected: &[&str]) -> Stri
 
 /// Returns the story on a page, without the untested steps.
 pub fn linked(page: &str) -> String {
-    page.split_once("not tested No r").expect(page).0.to_owned()
+    let end = page.find("input No record links").or(page.find("not tested No run has tested"));
+    page[..end.expect(page)].to_owned()
 }
 
 pub fn patch(object: &str, patch: &str) -> String {
@@ -399,7 +402,7 @@ fn policy_of_another_service_is_neither_the_cause_nor_the_end() {
             ("+61s", delete("good")),
         ];
         let texts = [
-            "observed At 12:00:05 team applies networkpolicy/typo",
+            "input At 12:00:05 team applies networkpolicy/typo",
             "the last dropped request to cart times out",
         ];
         let story = story_of("policies", &steps, &texts);
@@ -451,7 +454,7 @@ fn container_that_restarts_in_its_pod_is_no_new_pod() {
     let rollout = step("+10s", &patch("deployment/cart", "spec: {replicas: 0}"))
         + &step("+15s", &patch("deployment/cart", "spec: {replicas: 1}"));
     for (steps, told) in
-        [(&kill, "are killed;"), (&reboot, "are without power"), (&rollout, "spec.replicas = 0;")]
+        [(&kill, "are killed."), (&reboot, "are without power"), (&rollout, "spec.replicas = 0.")]
     {
         let shop = Shop::with("pulls-again", &format!("{CALLS}{refuse}{steps}"));
         let always = r#""cart:1", imagePullPolicy: Always"#;

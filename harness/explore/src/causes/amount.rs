@@ -1,5 +1,6 @@
 //! Measures a state in a run, so that two runs can be compared.
 
+use std::collections::BTreeMap;
 use std::ops::{Add, Range};
 
 use harness_scenario::outcome::{State, StateKind};
@@ -31,6 +32,22 @@ impl Amount {
         within.map(measure).fold(Amount::default(), Add::add)
     }
 
+    /// As [`Amount::of`], for the subject or for whichever of its [peers](are_peers) has most.
+    pub fn of_any_peer(state: &State, states: &[State], window: &Range<f64>) -> Amount {
+        let peers = states.iter().filter(|other| are_peers(state, other));
+        let subjects = BTreeMap::from_iter(peers.map(|peer| (&peer.subject, peer)));
+        let amounts = subjects.values().map(|peer| Amount::of(peer, states, window));
+        amounts.fold(Amount::default(), Amount::max)
+    }
+
+    fn max(self, other: Amount) -> Amount {
+        Amount {
+            periods: self.periods.max(other.periods),
+            seconds: self.seconds.max(other.seconds),
+            count: self.count.max(other.count),
+        }
+    }
+
     pub fn is_absent(self) -> bool {
         self.periods == 0
     }
@@ -53,6 +70,26 @@ impl Amount {
             || self.is_longer_than(other)
             || self.count - other.count >= other.count.max(COUNT_MIN)
     }
+}
+
+/// Whether two states are the same, or differ only in the number of their machine. Which node or
+/// member is hit is often chance, so that difference between two runs shows nothing.
+pub(crate) fn are_peers(one: &State, other: &State) -> bool {
+    fn group(subject: &str) -> &str {
+        let numbered = subject.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok());
+        numbered.map_or(subject, |(group, _)| group)
+    }
+    one.kind == other.kind && group(&one.subject) == group(&other.subject)
+}
+
+/// Whether a state of `run` vanishes or shrinks in `other`, and has not just moved to a peer.
+pub(crate) fn shrinks(state: &State, run: &[State], other: &[State], window: &Range<f64>) -> bool {
+    let is_same_or_moved = |peer: &&State| {
+        are_peers(state, peer)
+            && (peer.key() == state.key() || Amount::of(peer, run, window).is_absent())
+    };
+    let remaining = Vec::from_iter(other.iter().filter(is_same_or_moved).cloned());
+    Amount::of(state, run, window).shrinks_to(Amount::of_any_peer(state, &remaining, window))
 }
 
 /// Whether `state` is a kill that `other` has as often as `run`. A kill's state lasts until the
@@ -85,6 +122,18 @@ mod tests {
         let mut state = State::new(StateKind::Retrying, subject, start, Some(end));
         state.count = count;
         state
+    }
+
+    #[test]
+    fn state_that_moves_to_another_machine_does_not_shrink() {
+        let lost = |node: &&str| State::new(StateKind::NodeLost, node, 10.0, None);
+        let vanishes = |run: &[&str], other: &[&str]| {
+            let [run, other] = [run, other].map(|nodes| Vec::from_iter(nodes.iter().map(lost)));
+            shrinks(&run[0], &run, &other, &(0.0..100.0))
+        };
+        assert!(!vanishes(&["node-1"], &["node-2"]));
+        assert!(vanishes(&["node-1"], &["master-1"]));
+        assert!(vanishes(&["node-1", "node-2"], &["node-2"]), "each has its own cause");
     }
 
     #[test]

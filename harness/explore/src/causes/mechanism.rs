@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::amount::{Amount, has_same_kills};
+use super::amount::{Amount, are_peers, has_same_kills};
 use crate::runs::RunSummary;
 use harness_scenario::outcome::{State, StateClass, StateKind};
 use harness_scenario::{describe_duration, lists};
@@ -20,7 +20,7 @@ const KINDS_MAX: usize = 2;
 /// failed requests last.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Mechanism {
-    /// The harmful states that no other run has.
+    /// The harmful states that no other run has, even on another machine of the same group.
     pub only_with_both: Vec<State>,
     /// The recoveries that follow one cause alone, and that the other cause blocks or delays.
     pub missing: Vec<MissingRecovery>,
@@ -146,7 +146,9 @@ fn compare(runs: [&[State]; 4], window: &Range<f64>) -> Mechanism {
     harms.retain(|it| it.kind != StateKind::NullEndpoints);
     harms.sort_by_key(|it| is_symptom(it));
     for state in harms {
-        let [neither, first, second, both] = runs.map(|run| Amount::of(state, run, window));
+        let both = Amount::of(state, runs[3], window);
+        let [neither, first, second] =
+            [0, 1, 2].map(|n| Amount::of_any_peer(state, runs[n], window));
         if !both.is_notable() || runs[1..3].iter().any(|it| has_same_kills(state, runs[3], it)) {
             continue;
         }
@@ -171,12 +173,14 @@ fn missing_recoveries(
     /// Probe periods and back-offs shift a recovery by up to this many seconds.
     const SHIFT: f64 = 20.0;
     let delay_in = |run: &[State], state: &State| {
-        let mut same = run.iter().filter(|it| it.key() == state.key());
+        let mut same = run.iter().filter(|it| are_peers(it, state));
         same.find(|it| it.overlaps(state.start - SHIFT, f64::MAX)).map(|it| it.start - state.start)
     };
     let lacks = |run: &[State], state: &State| {
         let until_then = window.start..state.start + SHIFT;
-        let periods = |run| Amount::of(state, run, &until_then).periods;
+        let is_early =
+            |it: &&State| are_peers(it, state) && it.overlaps(until_then.start, until_then.end);
+        let periods = |run: &[State]| run.iter().filter(is_early).count();
         // A recovery that comes earlier is not missing.
         delay_in(run, state).is_none_or(|delay| delay > SHIFT)
             && periods(run) < periods(runs[1 + after])
@@ -268,6 +272,23 @@ mod tests {
         let always = [(Crashing, 0, 200)];
         assert_eq!(told([&always; 4].map(|it| &it[..])), NOTHING);
         assert_eq!(told([&always, &[], &[], &always]), NOTHING);
+    }
+
+    #[test]
+    fn difference_in_which_machine_is_hit_is_no_mechanism() {
+        for (kind, alone, both) in [
+            (RoutesFrozen, &["node-1", "node-2"][..], &["node-1", "node-2", "node-3"][..]),
+            (ApiserverOverloaded, &["master-1"], &["master-2"]),
+            (Crashing, &["etcd on etcd-3"], &["etcd on etcd-10"]),
+            (NodeLost, &["node-1"], &["node-2"]),
+        ] {
+            let state = |subject: &&str| State::new(kind, subject, 50.0, Some(100.0));
+            let [alone, both] = [alone, both].map(|all| Vec::from_iter(all.iter().map(state)));
+            assert_eq!(compare([&[], &[], &alone, &both], &(0.0..200.0)), Mechanism::default());
+        }
+        let crash = |subject| [State::new(Crashing, subject, 50.0, Some(100.0))];
+        let runs = [&[][..], &[], &crash("etcd on etcd-1"), &crash("kubelet on node-1")];
+        assert_eq!(compare(runs, &(0.0..200.0)).only_with_both.len(), 1);
     }
 
     #[test]

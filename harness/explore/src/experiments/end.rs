@@ -154,10 +154,15 @@ fn prolonged(on: &Experiments, failure: &Failure, other: &RunSummary) -> Option<
     };
     let same = other.outages.iter().chain(&other.degradation).find(|period| period.end == end);
     let exact = same.map_or(end, |period| period.times().end);
-    is_prolonged(outage, end, other).then(|| match end as f64 {
-        end if end >= other.ended().floor() => "this run never recovers".to_owned(),
-        _ => format!("this run recovers at {}", on.time(exact as f64)),
-    })
+    // A run shows nothing about the time after its last request.
+    let text = if end as f64 >= other.ended().floor() || same.is_some_and(|it| !it.has_ended) {
+        format!("this run still fails when it ends at {}", on.time(other.ended()))
+    } else if other.is_at_gap(end) {
+        "this run still fails when the act ends".to_owned()
+    } else {
+        format!("this run recovers at {}", on.time(exact as f64))
+    };
+    is_prolonged(outage, end, other).then_some(text)
 }
 
 /// Adds the lines about the end of an outage.

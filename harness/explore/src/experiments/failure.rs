@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::Experiments;
-use crate::causes::amount::{Amount, has_same_kills};
+use crate::causes::amount::{has_same_kills, shrinks};
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::own_factor::step_of_factor;
 use crate::counterfactual::{Cause, Role};
@@ -65,8 +65,7 @@ pub(super) fn shrinks_in(
     state: &State,
     window: &Range<f64>,
 ) -> bool {
-    let amount = |states| Amount::of(state, states, window);
-    other.states.as_deref().is_some_and(|other| amount(on.states()).shrinks_to(amount(other)))
+    other.states.as_deref().is_some_and(|other| shrinks(state, on.states(), other, window))
 }
 
 impl Failure<'_> {

@@ -49,10 +49,16 @@ impl Findings {
         Ok(Findings { graph, ..Findings::default() })
     }
 
-    /// Returns the states that have a node and overlap a failure.
+    /// Returns the states that have a node.
+    pub fn states(&self) -> impl Iterator<Item = usize> {
+        self.graph.of_kind(LineKind::State).filter_map(|n| self.graph[n].link.state)
+    }
+
+    /// Returns those that overlap a failure.
     fn states_during(&self, on: &Experiments, failure: &Failure) -> Vec<usize> {
-        let all = self.graph.of_kind(LineKind::State).filter_map(|n| self.graph[n].link.state);
-        all.filter(|n| on.states()[*n].overlaps(failure.window.start, failure.window.end)).collect()
+        self.states()
+            .filter(|n| on.states()[*n].overlaps(failure.window.start, failure.window.end))
+            .collect()
     }
 
     /// Returns a period of the same state that already has a node within `failure`, or else `state`.
@@ -159,11 +165,7 @@ impl Findings {
         let mut added = 0;
         let states = on.states().iter().take_while(|it| it.start <= failure.window.end);
         for (index, state) in states.enumerate() {
-            // A state that only comes later in the other run has not vanished.
-            let window = state.start - WIDTH as f64..failure.window.end;
-            // Sampled states and failed requests can be dated shortly before their step.
-            let earlier = failure.steps.iter().filter(|it| it.at <= state.start + WIDTH as f64);
-            let owners = self.nodes_of(earlier.filter(|it| it.owns(on, state, &window)));
+            let owners = self.owners(on, failure, state);
             let is_news =
                 added < ADDED_MAX && !owners.is_empty() && self.is_news(on, failure, state);
             let is_needed =
@@ -181,6 +183,47 @@ impl Findings {
                 if self.graph.leads(owner, node) {
                     self.graph[node].evidence = Evidence::Confirmed;
                 }
+            }
+        }
+    }
+
+    /// Returns the nodes of the steps that a state belongs to.
+    fn owners(&self, on: &Experiments, failure: &Failure, state: &State) -> Vec<NodeId> {
+        // A state that only comes later in the other run has not vanished.
+        let window = state.start - WIDTH as f64..failure.window.end;
+        // Sampled states and failed requests can be dated shortly before their step.
+        let earlier = failure.steps.iter().filter(|it| it.at <= state.start + WIDTH as f64);
+        self.nodes_of(earlier.filter(|it| it.owns(on, state, &window)))
+    }
+
+    /// Adds a reaction of the cluster between the steps that it belongs to and the later states that
+    /// shrink `without` it.
+    pub fn add_reaction(
+        &mut self,
+        on: &Experiments,
+        failure: &Failure,
+        index: usize,
+        text: String,
+        without: &RunSummary,
+    ) {
+        let reaction = &on.states()[index];
+        let window = reaction.start - WIDTH as f64..failure.window.end;
+        let mut effects = Vec::from_iter(self.states().filter(|n| {
+            let state = &on.states()[*n];
+            window.contains(&state.start) && shrinks_in(on, without, state, &window)
+        }));
+        // States are in order of time, and an earlier effect can already lead to a later one.
+        effects.sort_unstable();
+        let node = recorded::add_state(&mut self.graph, on.states(), index);
+        self.graph[node].link.text = text;
+        self.graph[node].evidence = Evidence::Confirmed;
+        for owner in self.owners(on, failure, reaction) {
+            self.link(owner, node);
+        }
+        for effect in effects {
+            let effect = self.graph.node_of_state(StateId(effect)).expect("the state has a node");
+            if !self.graph.leads(node, effect) && !self.graph.leads(effect, node) {
+                self.graph.interpose(node, effect, Evidence::Confirmed);
             }
         }
     }

@@ -7,7 +7,8 @@
 //! * `pairs`: how two causes interact
 //! * `end`: what ends an outage, and whether it outlasts its trigger
 //! * `loops`: states that sustain each other
-//! * `variant`: the edited scenarios that `end` and `loops` run
+//! * `reactions`: what the cluster did by itself, if the outage needed it
+//! * `variant`: the edited scenarios that `end`, `loops` and `reactions` run
 //! * `table`: the changes that prevent or reduce a failure
 
 mod end;
@@ -15,6 +16,7 @@ mod failure;
 mod findings;
 mod loops;
 mod pairs;
+mod reactions;
 mod retests;
 mod table;
 #[cfg(test)]
@@ -28,7 +30,7 @@ use crate::counterfactual::Explanation;
 use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::cause_search::run_without;
 use crate::runs::{RunSummary, Runs};
-use crate::story::{self, Line, LineKind};
+use crate::story::{self, Line};
 use crate::wording::{Basis, Sentence, sentence};
 use findings::Findings;
 use harness_scenario::causes::Graph;
@@ -101,14 +103,9 @@ pub(crate) fn attribute(
 fn sentences(on: &Experiments, attribution: Attribution) -> Vec<Sentence> {
     let mut story =
         story::sentences(on.runs.scenario(), on.base, Some(on.found), &attribution.lines);
-    let Some(last) = story.len().checked_sub(1) else { return story };
-    // The story already has the steps, including those that end an outage.
-    let is_new = |line: &&Line| {
-        let is_expiry = line.kind == LineKind::End && !line.causes.is_empty();
-        line.basis == Basis::Tested && (line.kind == LineKind::Note || is_expiry)
-    };
-    let new = attribution.lines.iter().filter(is_new);
-    story.splice(last..last, new.map(|line| sentence(line.basis, line.text.clone())));
+    if story.is_empty() {
+        return story;
+    }
     for row in attribution.changes.iter().filter(|it| it.directed) {
         story.push(sentence(Basis::Tested, format!("running {} {}", row.text, row.result())));
     }
@@ -135,6 +132,7 @@ fn attribution(on: &Experiments, findings: &mut Findings) -> Result<Attribution,
             findings.add_loop(on, failure, &feedback.edges);
             findings.add_note(feedback.describe(on));
         }
+        reactions::add(on, failure, findings)?;
         end::add(on, failure, tail.as_ref(), findings)?;
     }
     findings.add_retests(on);

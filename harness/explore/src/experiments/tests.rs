@@ -139,7 +139,8 @@ fn expiry_ends_an_outage_only_if_extending_the_step_prolongs_it() {
 fn repair_ends_an_outage_only_if_it_lasts_longer_without_it() {
     let found = explained(|it| run(it, 30..if conditions(it)[2] { 200 } else { 300 }, &[]));
     let [end] = tested(&found, LineKind::End)[..] else { panic!("{:?}", lines(&found)) };
-    assert!(end.ends_with("which ends the outage (without it, this run never recovers)"), "{end}");
+    let expected = "ends the outage (without it, this run still fails when it ends at 12:05:00)";
+    assert!(end.ends_with(expected), "{end}");
     assert_eq!(tested(&explained(|it| run(it, 30..200, &[])), LineKind::End), [""; 0]);
 }
 
@@ -210,6 +211,68 @@ fn service_that_no_failing_journey_calls_does_not_sustain_the_outage() {
     let overload = Overloaded.describe("db");
     assert!(pair.contains(&format!("only with both: {overload}")), "{pair}");
     assert!(tail.ends_with(&format!("while {overload}")), "{tail}");
+}
+
+const AUTOSCALER: &str = "---
+{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: db},
+ spec: {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: db}, maxReplicas: 9}}
+";
+
+/// Explains a run in a cluster that can add and recreate nodes, and has an autoscaler for `db`.
+fn explained_with_reactions(runner: Runner) -> Explanation {
+    let text = SCENARIO.replace("\"\"\"\nstep", &format!("{AUTOSCALER}\"\"\"\nstep"));
+    let text = text + "[nodes]\nspare = 2\nrepair-after = '1m'\n";
+    let scenario = Scenario::parse("shop", "shop.toml", &text).expect("a valid scenario");
+    explained_by(scenario.into(), runner, |_| {})
+}
+
+/// The surge provokes four reactions. Without the one with the index `needed`, `failing` replaces the outage.
+fn reacting(request: &Request, needed: usize, failing: Range<u32>) -> Result<Outcome, String> {
+    let scenario = &request.scenario;
+    let nodes = scenario.platform.nodes.as_ref().expect("a table");
+    let reactions = [
+        (NodeAdded, "node-4", nodes.spare > 0),
+        (Autoscaled, "db", scenario.source.contains("HorizontalPodAutoscaler")),
+        (NodeRecreated, "node-1", nodes.repair_after.is_some()),
+        (Retrying, "idle", !scenario.source.contains("retries = \"0\"")),
+    ];
+    let failing = match conditions(request)[1] {
+        true if reactions[needed].2 => 60..300,
+        true => failing,
+        false => return run(request, 0..0, &[]),
+    };
+    let mut outcome = run(request, failing.clone(), &[])?;
+    let states = outcome.states.insert(Vec::new());
+    for (kind, subject, _) in reactions.into_iter().filter(|reaction| reaction.2) {
+        states.push(State::new(kind, subject, 45.0, Some(45.0)));
+    }
+    if !failing.is_empty() {
+        states.push(State::new(Overloaded, "db", failing.start.into(), Some(failing.end.into())));
+    }
+    Ok(outcome)
+}
+
+#[test]
+fn reaction_is_a_link_of_the_story_only_if_the_outage_needs_it() {
+    let cases: [(Runner, &str); 4] = [
+        (|it| reacting(it, 0, 0..0), "adds node-4, without which the outage does not happen in"),
+        (|it| reacting(it, 1, 0..0), "scales db, without which the outage does not happen in"),
+        (|it| reacting(it, 1, 60..140), "scales db, without which less than half as many"),
+        (|it| reacting(it, 3, 0..0), "idle retries its calls, without which the outage does not"),
+    ];
+    for (runner, expected) in cases {
+        let found = explained_with_reactions(runner);
+        let all = lines(&found);
+        let told =
+            Vec::from_iter((0..all.len()).filter(|n| all[*n].text.contains("without which")));
+        let [reaction] = told[..] else { panic!("{all:#?}") };
+        assert!(all[reaction].text.contains(expected), "{all:#?}");
+        assert_eq!(Vec::from_iter(all[reaction].causes.iter().map(|n| all[*n].step)), [Some(1)]);
+        let overload = all.iter().find(|line| line.text == Overloaded.describe("db"));
+        assert_eq!(overload.expect("an overload").causes, [reaction]);
+    }
+    let postponed = explained_with_reactions(|it| reacting(it, 0, 100..300));
+    assert!(lines(&postponed).iter().all(|line| !line.text.contains("autoscaler")));
 }
 
 /// The fixed client never loses the race, and two other changes avoid it unless it is directed.

@@ -14,6 +14,7 @@ use super::plant::harm;
 use super::views::Render;
 use super::{Case, Checker, Law, figures, request};
 use crate::attribution::Attribution;
+use crate::causes::amount::are_peers;
 use crate::causes::mechanism::Mechanism;
 use crate::counterfactual::Explanation;
 use crate::explain::{Plan, explain};
@@ -187,6 +188,10 @@ impl Planted<'_> {
             }
         }
         let attribution = found.attribution().ok_or("the explanation has no story")?;
+        let first = self.run.periods.iter().find(|period| period.severity >= found.target);
+        if first.is_some_and(|period| period.is_severe() && found.since != Some(period.start)) {
+            return Err("`explain` and `run` give different starts".to_owned());
+        }
         self.check_views(Some(&found), &attribution.lines)?;
         self.check_interactions(&found, attribution)?;
         self.check_lines(&attribution.lines).map(|()| attribution.clone())
@@ -224,7 +229,7 @@ impl Planted<'_> {
                         .states
                         .iter()
                         .flatten()
-                        .any(|it| it.key() == state.key() && it.overlaps(state.start, until))
+                        .any(|it| are_peers(it, state) && it.overlaps(state.start, until))
                     {
                         return Err(format!("{} with {} too", state.describe(), change.setting()));
                     }

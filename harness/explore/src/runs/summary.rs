@@ -215,10 +215,31 @@ impl RunSummary {
         self.focus.map_or(self.severity >= severity, |since| since.is_some())
     }
 
-    /// Returns when the run first reached a severity.
+    /// Returns the first bucket with a severity, by which analyses compare runs.
     pub fn since(&self, severity: Severity) -> Option<i64> {
         let reached = self.reached.iter().filter(|one| one.severity >= severity);
         self.focus.unwrap_or_else(|| reached.filter_map(|one| one.at).min())
+    }
+
+    /// As [`RunSummary::since`], with the time to the second that every view shows.
+    pub(crate) fn start_of(&self, severity: Severity) -> Option<i64> {
+        let bucket = self.since(severity)?;
+        if self.focus.is_none() && severity > Severity::Degraded {
+            let period = self.periods.iter().find(|period| period.severity >= severity);
+            return Some(period.map_or(bucket, |period| period.start));
+        }
+        // The bucket before an outage has its first failures if they are less than half of it.
+        let all = self.outages.iter().chain(&self.degradation);
+        let near = all.filter(|outage| (bucket..=bucket + WIDTH).contains(&outage.start));
+        Some(near.map(|outage| outage.times().start).min().unwrap_or(bucket))
+    }
+
+    /// Whether failures that last until the bucket boundary `end` reach a time that is not simulated.
+    pub(crate) fn is_at_gap(&self, end: i64) -> bool {
+        let end = end as f64;
+        self.acts.windows(2).any(|two| {
+            two[0].end < two[1].start && end > two[0].end - WIDTH as f64 && end <= two[1].start
+        })
     }
 
     /// Whether the summary contains the difference from the run with this digest.

@@ -258,7 +258,7 @@ fn report(
         fresh: fresh.share(),
         replication: Replication::of(&fresh, Verdict::Fail, &plan.test),
         unproven: space.conditions(cut.unproven),
-        since: failing.and_then(|row| row.since(plan.target)),
+        since: failing.and_then(|row| row.start_of(plan.target)),
         replay: failing.map_or(String::new(), |row| row.replay.clone()),
         seeds,
         swaps,

@@ -4,21 +4,17 @@ use std::ops::Range;
 
 use super::words::{latency, thousands};
 use crate::counterfactual::but_for::ButFor;
-use crate::counterfactual::removal::planned;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
-use harness_scenario::causes::recorded::Recorded;
 use harness_scenario::lists::shorten;
-use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
-    Account, FailureCount, FailureReason, Link, OutagePeriod, Period, Severity, StepOutcome, Tally,
+    Account, FailureCount, FailureReason, OutagePeriod, Period, Severity, Tally,
 };
-use harness_scenario::{Calls, Scenario, describe_duration};
+use harness_scenario::{Scenario, describe_duration};
 
 /// One outage of a story.
 pub(super) struct Part<'a> {
     pub scenario: &'a Scenario,
-    pub calls: &'a Calls,
     pub run: &'a RunSummary,
     pub outage: &'a OutagePeriod,
     /// Its name in a clause.
@@ -34,7 +30,6 @@ pub(super) struct Part<'a> {
 impl<'a> Part<'a> {
     pub fn of(
         scenario: &'a Scenario,
-        calls: &'a Calls,
         run: &'a RunSummary,
         found: Option<&'a Explanation>,
         outage: &'a OutagePeriod,
@@ -59,21 +54,12 @@ impl<'a> Part<'a> {
         let worsened_by =
             found.into_iter().flat_map(Explanation::changes).filter(worsens).collect();
         let subject = if run.outages.is_empty() { "this" } else { "the outage" }.to_owned();
-        Part { scenario, calls, run, outage, subject, found, own, causes, worsened_by }
+        Part { scenario, run, outage, subject, found, own, causes, worsened_by }
     }
 
     /// Returns the causes whose removal prevents the whole outage, and those that only reduce it.
     pub fn causes_by_effect(&self) -> (Vec<&'a Cause>, Vec<&'a Cause>) {
         self.causes.iter().flatten().copied().partition(|it| it.remaining.is_none())
-    }
-
-    pub fn recorded(&self) -> Recorded<'a> {
-        Recorded {
-            scenario: self.scenario,
-            calls: self.calls,
-            run: self.run.records(),
-            outage: self.outage,
-        }
     }
 
     pub fn account(&self) -> Option<&'a Account> {
@@ -169,35 +155,6 @@ impl<'a> Part<'a> {
         }
         shorten(&mut times, 3, |more| format!(" {more} more times"));
         format!(", {}{}", severity.noun(), times.join(" and"))
-    }
-
-    /// Whether one of `names` is the factor or the switch of a step.
-    pub fn is_named<'n>(
-        &self,
-        step: &StepOutcome,
-        mut names: impl Iterator<Item = &'n String>,
-    ) -> bool {
-        let planned = planned(self.scenario, step).filter(|_| step.taken);
-        planned.is_some_and(|step| names.any(|name| step.is_switched_by(name)))
-    }
-
-    /// Returns the steps without which it does not happen, or is smaller.
-    pub fn tested_steps(&self) -> Vec<Link> {
-        let causes = || self.causes.iter().flatten().flat_map(|cause| &cause.conditions);
-        self.named_steps(|| causes().chain(self.worsened_by.iter().map(|it| &it.factor)))
-    }
-
-    /// Returns the steps up to its end that are switched by one of `names`.
-    pub fn named_steps<'n, I: Iterator<Item = &'n String>>(
-        &self,
-        names: impl Fn() -> I,
-    ) -> Vec<Link> {
-        let until =
-            (self.outage.end + WIDTH) as f64 + self.scenario.workload.patience.as_secs_f64();
-        let all =
-            self.run.records().steps_before(until).into_iter().map(|n| self.run.records().link(n));
-        all.filter(|it| it.step.is_some_and(|n| self.is_named(&self.run.steps[n], names())))
-            .collect()
     }
 }
 

@@ -20,14 +20,9 @@ enum Rank {
     Combination,
 }
 
-pub(super) fn tell(parts: &[Part]) -> Sentence {
-    let found = parts[0].found.filter(|_| parts.iter().any(|part| part.causes.is_some()));
-    let Some(found) = found else {
-        return sentence(
-            Basis::Untested,
-            "no run has tested what would have prevented it".to_owned(),
-        );
-    };
+/// Returns `None` unless runs have searched for the causes of an outage.
+pub(super) fn tell(parts: &[Part]) -> Option<Sentence> {
+    let found = parts.iter().find(|part| part.causes.is_some())?.found?;
     let (scenario, run) = (parts[0].scenario, parts[0].run);
     let clause = |part: &Part| {
         let barriers = part.own.map_or(&[][..], |own| &own.barriers);
@@ -93,7 +88,7 @@ pub(super) fn tell(parts: &[Part]) -> Sentence {
     let mut causes = parts.iter().flat_map(|part| part.causes.iter().flatten());
     let is_one_seed = causes.any(|cause| cause.seeds.is_empty());
     let limit = if is_one_seed { " (tested with this seed only)" } else { "" };
-    sentence(Basis::Tested, clauses.join("; ") + limit)
+    Some(sentence(Basis::Tested, clauses.join("; ") + limit))
 }
 
 /// Describes the removal of each cause and the addition of each barrier, the settings first and

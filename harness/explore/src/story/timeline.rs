@@ -26,8 +26,9 @@ pub(crate) fn of_graph(
     for place in &places {
         let node = &graph[place.node];
         let causes = Vec::from_iter(graph.causes(place.node).filter_map(line_of));
-        let parent =
-            parents.iter().rposition(|it| node.kind != LineKind::End && causes.contains(it));
+        // An end names the step that it ends, so only a repair is shown as its cause.
+        let is_shown = |n: usize| node.kind != LineKind::End || lines[n].kind == LineKind::End;
+        let parent = parents.iter().rposition(|n| causes.contains(n) && is_shown(*n));
         let depth = parent.map_or(0, |it| it + 1);
         parents.truncate(depth);
         parents.push(lines.len());

@@ -87,33 +87,6 @@ fn is_rule(scenario: &Scenario, step: &StepOutcome) -> bool {
     planned(scenario, step).is_some_and(|step| step.rule.is_some())
 }
 
-/// Tells links in their order, each with its time unless the one before has it.
-pub(super) fn tell(scenario: &Scenario, run: &RunSummary, links: &[Link]) -> String {
-    let (mut clauses, mut before) = (Vec::new(), String::new());
-    let (calendar, mut day) = (&scenario.calendar, scenario.calendar.day(0.0));
-    for one in links {
-        let what = link(scenario, run, one);
-        let is_early = run.acts.first().is_some_and(|act| one.at < act.start);
-        let time = match is_early {
-            true => "in the warm-up".to_owned(),
-            false => format!("at {}", scenario.calendar.time_and_day(one.at)),
-        };
-        // After an event of another day, a time alone would be read as one of that day.
-        let is_back = !is_early
-            && std::mem::replace(&mut day, calendar.day(one.at)) != day
-            && day == calendar.day(0.0);
-        clauses.push(if time == before {
-            format!("then {what}")
-        } else if is_back {
-            format!("{time} on {day} {what}")
-        } else {
-            format!("{time} {what}")
-        });
-        before = time;
-    }
-    clauses.join("; ")
-}
-
 /// Returns whether a change removes a step that the run took.
 pub(super) fn removes_step(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> bool {
     let mut taken = run.steps.iter().filter(|it| it.taken).filter_map(|it| planned(scenario, it));

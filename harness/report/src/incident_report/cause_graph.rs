@@ -35,7 +35,7 @@ pub struct Causes {
 /// A cause, or the outage.
 #[derive(Clone, Serialize)]
 pub struct Node {
-    /// `act`, `untested`, `bad`, `loop`, `note`, `outage` or `degraded`.
+    /// `act`, `untested`, `bad`, `good`, `loop`, `note`, `outage` or `degraded`.
     pub class: &'static str,
     pub x: f64,
     pub y: f64,

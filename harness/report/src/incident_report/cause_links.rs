@@ -71,16 +71,34 @@ impl Graph<'_> {
         // The edges of many untested steps would bury the recorded chains.
         let count = |kind: LineKind| lines.iter().filter(|it| it.kind == kind).count();
         let is_crowded = count(LineKind::InForce) > UNTESTED_MAX && count(LineKind::Step) > 0;
-        let room = if are_tested || is_crowded { 0 } else { UNTESTED_MAX };
-        let mut untested = 0..room;
-        let nodes = Vec::from_iter(lines.iter().map(|line| match line.kind {
-            LineKind::Step | LineKind::State => Some(self.add_line(line.clone())),
-            LineKind::InForce => untested.next().map(|_| self.add_line(line.clone())),
-            _ => None,
-        }));
-        let links =
-            storyline::links(lines).into_iter().filter_map(|(from, to)| nodes[from].zip(nodes[to]));
+        let mut links = storyline::links(lines);
+        // Of the ends, only repairs and their effects are drawn.
+        let is_end = |n: usize| lines[n].kind == LineKind::End;
+        links.retain(|(from, to)| is_end(*from) == is_end(*to));
+        let mut room = if are_tested { 0 } else { UNTESTED_MAX };
+        let mut nodes = Vec::new();
+        for (n, line) in lines.iter().enumerate() {
+            let is_drawn = match line.kind {
+                LineKind::Step | LineKind::State => true,
+                LineKind::InForce => room > 0 && (!is_crowded || self.begins_assumption(line)),
+                LineKind::End => links.iter().any(|(from, to)| *from == n || *to == n),
+                LineKind::Violation | LineKind::Note => false,
+            };
+            room -= usize::from(is_drawn && line.kind == LineKind::InForce);
+            nodes.push(if is_drawn { Some(self.add_line(line.clone())) } else { None });
+        }
+        let links = links.into_iter().filter_map(|(from, to)| nodes[from].zip(nodes[to]));
         self.edges.extend(links.filter(|(from, to)| from != to));
+    }
+
+    /// Whether a line is the first step of a factor that the author had to assume.
+    fn begins_assumption(&self, line: &Line) -> bool {
+        let mut assumed = self.report.scenario.factors.iter().filter(|factor| factor.assumption);
+        assumed.any(|factor| {
+            let mut steps = self.run.steps.iter();
+            let first = steps.position(|step| step.factor.as_ref() == Some(&factor.name));
+            first.is_some() && first == line.step
+        })
     }
 
     fn add_line(&mut self, line: Line) -> usize {
@@ -88,6 +106,8 @@ impl Graph<'_> {
         let (class, remark) = match line.kind {
             LineKind::InForce => ("untested", ", untested"),
             LineKind::Step => ("act", ""),
+            LineKind::End if line.is_input() => ("act", ", repair"),
+            LineKind::End => ("good", ""),
             _ if line.in_loop => ("loop", ", feedback loop"),
             _ => ("bad", ""),
         };
@@ -181,6 +201,7 @@ impl Graph<'_> {
         };
         let mut sources = self.find(|line| match line.kind {
             LineKind::InForce => line.at.is_none_or(|at| at < latest),
+            LineKind::End => false,
             _ => self.is_traced(line, outage),
         });
         let mut worse = Vec::new();

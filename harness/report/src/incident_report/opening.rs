@@ -6,7 +6,7 @@ use super::axis::{Axis, Tick};
 use super::{Report, cause_text, success_rate};
 use crate::story_rows::{self, Item};
 use crate::{headline, stand_in, storyline, success_series};
-use harness_explore::story::{Basis, LineKind, summarize};
+use harness_explore::story::{LineKind, summarize};
 
 /// The width of the curves' view box, which the page stretches to the window.
 const WIDTH: f64 = 1000.0;
@@ -87,8 +87,8 @@ pub fn opening(report: &Report) -> Opening {
                     marker: x.and_then(|x| marker(&mut markers, x)),
                     time: format!("{day} {time}").trim().to_owned(),
                     depth: line.depth,
+                    basis: line.mark(),
                     text: line.text,
-                    basis: if line.basis == Basis::Untested { "input" } else { line.basis.name() },
                     in_loop: line.in_loop,
                 }
             }

@@ -241,7 +241,7 @@ impl Clock<'_> {
             text(operation.key),
             text(operation.end.map_or(operation.value, |end| end.value)),
             operation.ending().name().to_owned(),
-            operation.end.map_or("never completed".to_owned(), |_| {
+            operation.end.map_or("no response in this run".to_owned(), |_| {
                 describe_latency(self.latency(operation))
             }),
         ]

@@ -6,7 +6,7 @@ use super::impact::{self, Impact};
 use super::{Report, cause_text};
 use crate::headline::Headline;
 use crate::terminal::{duration, thousands};
-use harness_explore::story::{Sentence, story, summarize};
+use harness_explore::story::{story, summarize};
 use harness_scenario::outcome::{Downtime, MissedObjectives, Period, Severity};
 
 /// The start of the report.
@@ -43,7 +43,7 @@ pub fn overview(report: &Report) -> Overview {
         date: scenario.calendar.date(began),
         severity: match outcome.severity {
             Severity::Ok if !outcome.has_passed() => headline.name(),
-            Severity::Ok if is_stalled => "writes never recovered",
+            Severity::Ok if is_stalled => "writes fail at the end",
             Severity::Ok => "all objectives met",
             _ => headline.title(),
         },
@@ -91,7 +91,7 @@ pub fn overview(report: &Report) -> Overview {
 pub fn told(report: &Report) -> Vec<(&'static str, String)> {
     let run = summarize(report.scenario, report.outcome);
     let sentences = story(report.scenario, &run, cause_text::explanation(report));
-    sentences.into_iter().map(|Sentence { text, basis, .. }| (basis.name(), text)).collect()
+    sentences.into_iter().map(|sentence| (sentence.mark(), sentence.text)).collect()
 }
 
 /// Describes what was not checked, and the results of the clients' operations.
@@ -105,7 +105,7 @@ pub fn checks(Report { outcome, .. }: &Report) -> Vec<String> {
     if let Some(operations) = outcome.operations() {
         all.push(format!("Operations: {}.", operations.describe()));
         all.extend(
-            operations.stalled_writes.iter().map(|it| format!("Writes never recovered: {it}")),
+            operations.stalled_writes.iter().map(|it| format!("Writes fail at the end: {it}")),
         );
     }
     all
@@ -154,12 +154,12 @@ fn figures(
         }
         None => ("Outage".to_owned(), 0.0, None, None),
     };
-    let after = |after: Option<f64>, never: &str| match length > 0.0 {
-        true => after.map_or(never.to_owned(), duration),
+    let after = |after: Option<f64>, otherwise: &str| match length > 0.0 {
+        true => after.map_or(otherwise.to_owned(), duration),
         false => "–".to_owned(),
     };
     let detected = match impact::is_monitored(report.scenario) {
-        true => after(detected, "never"),
+        true => after(detected, "no alert"),
         false => "no monitoring".to_owned(),
     };
     let share = impact.failed as f64 / impact.requests.max(1) as f64 * 100.0;

@@ -128,9 +128,10 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
         add("from the first start to the last end", duration(impact.span));
     }
     if impact.span > 0.0 {
-        let after = |after: Option<f64>, never: &str| after.map_or(never.to_owned(), duration);
+        let after =
+            |after: Option<f64>, otherwise: &str| after.map_or(otherwise.to_owned(), duration);
         if let Some(undetected) = impact.undetected {
-            add("time to detect", after(impact.detected_after, "never"));
+            add("time to detect", after(impact.detected_after, "no alert"));
             add("outage without an alert", duration(undetected));
         }
         add("objectives met again after", after(impact.mitigated_after, "not seen"));

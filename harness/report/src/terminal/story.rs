@@ -9,18 +9,14 @@ pub(super) fn story(sentences: &[Sentence]) -> String {
     if !sentences.is_empty() {
         heading(&mut page, "Story");
     }
-    for Sentence { text, basis, .. } in sentences {
-        let style = match basis {
+    for sentence in sentences {
+        let style = match sentence.basis {
             Basis::Tested => Paint::GOOD,
             Basis::Untested => Paint::WARN,
             _ => Paint::DIM,
         };
-        paragraph(
-            &mut page,
-            &format!("  {}", paint(style, &format!("{:12}", basis.name()))),
-            14,
-            text,
-        );
+        let mark = format!("  {}", paint(style, &format!("{:14}", sentence.mark())));
+        paragraph(&mut page, &mark, 16, &sentence.text);
     }
     page
 }

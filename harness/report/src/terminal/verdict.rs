@@ -169,7 +169,7 @@ pub(super) fn lead(page: &mut String, outcome: &Outcome, mut reasons: Vec<String
         let caveat = if outcome.real_programs.as_ref().is_some_and(|it| it.unchecked.is_some()) {
             ", but operations are not checked"
         } else if outcome.operations().is_some_and(|it| it.stalled_writes.is_some()) {
-            ", but writes never recovered"
+            ", but writes fail at the end"
         } else if outcome.real_programs.as_ref().is_some_and(|it| !it.down.is_empty()) {
             ", but a server is down at the end"
         } else if !outcome.downtimes.is_empty() {

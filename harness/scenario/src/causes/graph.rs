@@ -143,7 +143,15 @@ impl Graph {
         self.edges.extend((from != to).then_some(Edge { from, to, evidence }));
     }
 
-    pub(crate) fn disconnect(&mut self, from: NodeId, to: NodeId) {
+    /// Adds an edge that takes the place of those from the causes of `from` to `to`.
+    pub fn interpose(&mut self, from: NodeId, to: NodeId, evidence: Evidence) {
+        for cause in Vec::from_iter(self.causes(from)) {
+            self.disconnect(cause, to);
+        }
+        self.connect(from, to, evidence);
+    }
+
+    fn disconnect(&mut self, from: NodeId, to: NodeId) {
         self.edges.retain(|it| it.from != from || it.to != to);
     }
 

@@ -20,33 +20,18 @@ const NOTABLE: f64 = 5.0;
 
 /// One outage of a run, or its degradation.
 #[derive(Clone, Copy)]
-pub struct Recorded<'a> {
-    /// The scenario.
-    pub scenario: &'a Scenario,
-    /// The calls of the scenario's journeys.
-    pub calls: &'a Calls,
-    /// The run.
-    pub run: Records<'a>,
-    /// One of its outages.
-    pub outage: &'a OutagePeriod,
-}
-
-/// Returns the two largest outages in order of time, or else the degradation.
-pub fn outages<'a>(
+struct Recorded<'a> {
     scenario: &'a Scenario,
     calls: &'a Calls,
     run: Records<'a>,
-) -> Vec<Recorded<'a>> {
-    let largest = run.outages.iter().take(2);
-    let mut all = Vec::from_iter(largest.map(|outage| Recorded { scenario, calls, run, outage }));
-    all.sort_by_key(|it| it.outage.start);
-    all
+    outage: &'a OutagePeriod,
 }
 
 /// Returns the graph of a run. It has only steps if nothing failed or a check did.
 pub fn graph(scenario: &Scenario, settings: &Settings, run: Records) -> Graph {
-    let calls = Calls::of(scenario, settings);
-    let parts = outages(scenario, &calls, run);
+    let calls = &Calls::of(scenario, settings);
+    let outages = run.told_outages().into_iter();
+    let parts = Vec::from_iter(outages.map(|outage| Recorded { scenario, calls, run, outage }));
     let mut graph = Graph::default();
     if parts.is_empty() || run.has_violation {
         for entry in run.steps_before(f64::MAX) {
@@ -68,9 +53,7 @@ pub fn graph(scenario: &Scenario, settings: &Settings, run: Records) -> Graph {
     }
     add_hidden_changes(&mut graph, states);
     for link in parts.iter().flat_map(Recorded::recorded_ends) {
-        if graph.ids().all(|node| !graph[node].link.is_like(link)) {
-            graph.add(NodeKind::End, link.clone());
-        }
+        add_end(&mut graph, link);
     }
     for link in untested(&parts) {
         graph.add(NodeKind::InForce, link);
@@ -96,7 +79,12 @@ fn add_chain(graph: &mut Graph, chain: &Chain) {
     for (n, link) in chain.links.iter().enumerate() {
         let kind = if link.is_action() { NodeKind::Step } else { NodeKind::State };
         let known = graph.of_kind(kind).find(|node| covers(graph, *node, chain, n));
-        nodes.push(known.unwrap_or_else(|| graph.add(kind, link.clone())));
+        let node = known.unwrap_or_else(|| graph.add(kind, link.clone()));
+        // Each chain dates a state by the first pod that its own requests went to.
+        if kind == NodeKind::State && has_causes_of(graph, node, chain, n) {
+            graph[node].link.at = graph[node].link.at.min(link.at);
+        }
+        nodes.push(node);
     }
     for (from, to) in &chain.arrows {
         if let Some((from, to)) = nodes.get(*from).zip(nodes.get(*to)) {
@@ -105,16 +93,39 @@ fn add_chain(graph: &mut Graph, chain: &Chain) {
     }
 }
 
+/// Adds an end once, with an edge from its repair. Ends are added in order of time.
+fn add_end(graph: &mut Graph, link: &Link) {
+    if graph.ids().any(|node| graph[node].link.is_like(link)) {
+        return;
+    }
+    let is_repair = |node: &NodeId| link.repair.is_some() && graph[*node].link.step == link.repair;
+    let repair = graph.of_kind(NodeKind::End).find(is_repair);
+    let node = graph.add(NodeKind::End, link.clone());
+    if let Some(repair) = repair {
+        graph.connect(repair, node, Evidence::Recorded);
+    }
+}
+
 /// Whether a node stands for link `n`. A state gets another node only for a later, new cause.
 fn covers(graph: &Graph, node: NodeId, chain: &Chain, n: usize) -> bool {
     let known = &graph[node].link;
     let link = &chain.links[n];
-    let arrows = chain.arrows.iter().filter(|(_, to)| *to == n);
-    let mut causes = arrows.filter_map(|(from, _)| chain.links.get(*from));
+    let is_known = |cause: &Link| graph.causes(node).any(|it| graph[it].link.is_like(cause));
     known.is_like(link)
         && (link.is_action()
             || (known.at - link.at).abs() < 1.0
-            || causes.all(|cause| graph.causes(node).any(|it| graph[it].link.is_like(cause))))
+            || causes_in(chain, n).all(is_known)
+            || (link.at < known.at && has_causes_of(graph, node, chain, n)))
+}
+
+/// Whether link `n` has all causes of a node.
+fn has_causes_of(graph: &Graph, node: NodeId, chain: &Chain, n: usize) -> bool {
+    graph.causes(node).all(|cause| causes_in(chain, n).any(|link| link.is_like(&graph[cause].link)))
+}
+
+fn causes_in(chain: &Chain, n: usize) -> impl Iterator<Item = &Link> {
+    let arrows = chain.arrows.iter().filter(move |(_, to)| *to == n);
+    arrows.filter_map(|(from, _)| chain.links.get(*from))
 }
 
 /// Adds a state, with edges from the earlier nodes that it refers to.
@@ -161,10 +172,7 @@ fn add_hidden_changes(graph: &mut Graph, states: &[State]) {
         for change in referenced_states(states, state) {
             if states[change].kind == StateKind::StreamLimit {
                 let change = add_state(graph, states, change);
-                for step in Vec::from_iter(graph.causes(change)) {
-                    graph.disconnect(step, node);
-                }
-                graph.connect(change, node, Evidence::Recorded);
+                graph.interpose(change, node, Evidence::Recorded);
             }
         }
     }
@@ -199,7 +207,7 @@ fn references(states: &[State], state: usize) -> BTreeSet<Reference> {
 }
 
 /// Returns the steps that were in force during an outage, and that no chain or end names.
-pub fn untested(parts: &[Recorded]) -> Vec<Link> {
+fn untested(parts: &[Recorded]) -> Vec<Link> {
     let links = parts.iter().flat_map(|it| it.links().chain(it.recorded_ends()));
     let named = BTreeSet::from_iter(links.filter_map(|it| it.step));
     let entries = BTreeSet::from_iter(parts.iter().flat_map(Recorded::steps_in_force));
@@ -209,27 +217,27 @@ pub fn untested(parts: &[Recorded]) -> Vec<Link> {
 
 impl<'a> Recorded<'a> {
     /// Returns the states that the run recorded behind this outage.
-    pub fn account(&self) -> Option<&'a Account> {
+    fn account(&self) -> Option<&'a Account> {
         self.outage.account.as_ref()
     }
 
     /// Returns its chains, without those that an earlier release has only inferred.
-    pub fn chains(&self) -> impl Iterator<Item = &'a Chain> + use<'a> {
+    fn chains(&self) -> impl Iterator<Item = &'a Chain> + use<'a> {
         self.account().into_iter().flat_map(|it| &it.chains).filter(|it| !it.is_inferred)
     }
 
     /// Returns the links of all its chains.
-    pub fn links(&self) -> impl Iterator<Item = &'a Link> + use<'a> {
+    fn links(&self) -> impl Iterator<Item = &'a Link> + use<'a> {
         self.chains().flat_map(|it| &it.links)
     }
 
     /// Returns what ended the outage, as the run recorded it.
-    pub fn recorded_ends(&self) -> &'a [Link] {
+    fn recorded_ends(&self) -> &'a [Link] {
         self.account().map_or(&[], |it| &it.end)
     }
 
     /// Returns the harmful states of its services that no chain has, one of each kind.
-    pub fn other_states(&self) -> Vec<Link> {
+    fn other_states(&self) -> Vec<Link> {
         let (from, to) = (self.outage.start as f64, self.outage.end as f64);
         let start = self.run.acts.first().map_or(f64::MIN, |it| it.start);
         let states = self.run.states.unwrap_or_default();

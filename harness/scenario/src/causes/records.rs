@@ -47,6 +47,13 @@ impl<'a> Records<'a> {
         }
     }
 
+    /// Returns the two largest outages in order of time, or else the degradation.
+    pub fn told_outages(self) -> Vec<&'a OutagePeriod> {
+        let mut largest = Vec::from_iter(self.outages.iter().take(2));
+        largest.sort_by_key(|outage| outage.start);
+        largest
+    }
+
     /// Returns the entry `n` as a link.
     pub fn link(self, n: usize) -> Link {
         let TimelineEntry { at, kind, step, .. } = &self.timeline[n];

@@ -57,6 +57,9 @@ pub struct Link {
     /// The state that begins or ends: an index into the outcome's states.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<usize>,
+    /// For the end of a state, the step that removed a cause with which the state could not end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair: Option<usize>,
 }
 
 impl Chain {

@@ -16,6 +16,8 @@ use crate::{Calendar, Scenario};
 
 /// The seconds within which two journeys begin or cease to fail together.
 const NEAR: i64 = 30;
+/// So few failed requests can put a journey below 50 % for a minute by chance.
+const FEW: u64 = 20;
 
 /// The time in which one journey fails, in seconds from the scenario's zero.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +156,16 @@ impl OutagePeriod {
         format!("{} from {start} to {end}", self.describe_journeys())
     }
 
+    /// Whether it is only a few failures during a longer outage. With one request per bucket, a
+    /// journey of which a third fails has such periods by chance.
+    fn is_noise_in(&self, other: &OutagePeriod) -> bool {
+        // A sign test: failures must outnumber successes by two standard deviations.
+        let excess = 2.0 * self.failed as f64 - self.requests as f64;
+        let mostly_fails = excess > 2.0 * (self.requests as f64).sqrt();
+        let is_inside = other.start <= self.start && self.end <= other.end;
+        is_inside && self.failed <= FEW && other.failed > FEW && !mostly_fails
+    }
+
     /// Whether a journey that begins to fail at the same time or later belongs to this outage.
     fn includes(&self, next: &OutagePeriod, steps: &[StepOutcome]) -> bool {
         let (gap, length) = (next.start - self.last_start(), next.end - next.start);
@@ -196,6 +208,8 @@ impl Outcome {
                 None => outages.push(alone),
             }
         }
+        let all = outages.clone();
+        outages.retain(|outage| !all.iter().any(|other| outage.is_noise_in(other)));
         outages.sort_by(|one, other| other.lost_seconds.total_cmp(&one.lost_seconds));
         outages
     }
@@ -358,6 +372,29 @@ mod tests {
             assert_eq!([outage.failed, outage.requests], [210, 210]);
             assert_eq!(outage.tally(), Tally { failed: 214, requests, main_failure: None });
         }
+    }
+
+    #[test]
+    fn few_failures_are_an_outage_unless_they_may_be_chance_within_another() {
+        // `feed` has a request every `gap` seconds. From 200 s on, `x` is a failing bucket.
+        let count = |gap: i64, buckets: &str, pay: Range<i64>| {
+            let mut request = fixtures::request();
+            Arc::make_mut(&mut request.scenario).workload.journeys = fixtures::journeys();
+            let fails =
+                |at: i64| at >= 200 && buckets.chars().nth(at as usize / 10 - 20) == Some('x');
+            let mut samples = fixtures::history(0..600, |journey, at| match journey {
+                "pay" => !pay.contains(&at),
+                "feed" => !fails(at),
+                _ => true,
+            });
+            samples.retain(|sample| &*sample.journey != "feed" || sample.at as i64 % gap == 0);
+            Outcome::of(&request, RunRecord { samples, ..RunRecord::default() }).outages().len()
+        };
+        assert_eq!(count(10, "xx.x.x..x.x", 10..590), 1);
+        assert_eq!(count(5, "x.xx..x.x.xx", 10..590), 1);
+        assert_eq!(count(10, "xxxxxxx", 10..590), 2, "every request fails");
+        assert_eq!(count(1, "xx.x.x..x.x", 10..590), 2, "many requests fail");
+        assert_eq!(count(10, "xx.x.x..x.x", 10..250), 2, "it outlasts the other");
     }
 
     #[test]

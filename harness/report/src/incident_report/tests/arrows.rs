@@ -120,6 +120,7 @@ fn link(outcome: &Outcome, entry: Option<usize>) -> Link {
         entry,
         step,
         state: entry.filter(|_| step.is_none()),
+        repair: None,
     }
 }
 

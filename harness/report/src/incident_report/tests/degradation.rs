@@ -77,7 +77,7 @@ fn overview_of_a_degradation_names_the_missed_objectives() {
     let loss = "From 02:19:00 to 02:19:30, for 30 s, all 30 requests for customer-ops failed.";
     assert_eq!(overview.story[0], ("observed", loss.to_owned()));
     let figures: Vec<&str> = overview.figures.iter().map(|(_, value)| value.as_str()).collect();
-    assert_eq!(figures, ["30 s", "never", "30 s", "30"]);
+    assert_eq!(figures, ["30 s", "no alert", "30 s", "30"]);
 }
 
 #[test]

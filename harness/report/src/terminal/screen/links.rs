@@ -29,7 +29,7 @@ fn joint(row: &Row, next: &Row, after: &[Item]) -> Option<&'static str> {
     }
     let lines = [&row.line, &next.line];
     if lines.iter().all(|it| it.kind == LineKind::InForce)
-        || lines.iter().all(|it| it.kind == LineKind::End && it.step.is_none())
+        || lines.iter().all(|it| it.kind == LineKind::End && it.step.is_none() && it.depth == 0)
     {
         return Some("; ");
     }

@@ -70,6 +70,7 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     let next = escape::terminal(&next_command(scenario, outcome));
     let _ = writeln!(page, "  {}{next}", paint(Paint::HEAD, &format!("{:12}", "next")));
     if let Some(arguments) = shorter_explanation(scenario, outcome) {
+        let _ = writeln!(page, "{:14}this incident, shortened for repeated runs", "");
         let _ = writeln!(page, "{:14}in a checkout: cargo run -- {arguments}", "");
     }
     let more = match outcome.assumptions.len() {

@@ -31,6 +31,10 @@ const UNSERVED: [Kind; 6] = [
 /// The kinds of a pod or node that has lost its route stream.
 const ROUTES: [Kind; 3] = [Kind::RoutesFrozen, Kind::RoutesDropped, Kind::RoutesMissing];
 
+/// Each cause with an effect that cannot end while the cause holds.
+const BLOCKERS: [(Kind, Kind); 2] =
+    [(Kind::ScaledToZero, Kind::NoReadyPod), (Kind::NullEndpoints, Kind::ProxyWithoutRoutes)];
+
 /// A failed request with all facts behind it.
 type Trail = (Id, BTreeSet<Id>);
 /// What the facts of one link share: a kind, a step, a subject, and a service without endpoints.
@@ -245,7 +249,7 @@ impl Graph<'_> {
                 && subject.is_none_or(|it| it == fact.subject)
         });
         let (kind, text) = (fact.kind.name().to_owned(), state.describe_with(&others[1..]));
-        Link { at, kind, text, entry, step: None, state: fact.state }
+        Link { at, kind, text, entry, state: fact.state, ..Link::default() }
     }
 
     /// Returns the ends of the linked states that held until the outage ended. Whether one of them
@@ -265,8 +269,9 @@ impl Graph<'_> {
             if self.continues_in_next_act(state, at) {
                 continue;
             }
+            let repair = self.repair(fact);
             let link = match fact.ended_by.filter(|_| fact.end == at) {
-                Some(id) => Some(Link { at: self.facts[id].start, ..self.link(&[id].into()) }),
+                Some(id) => Some(self.action(id)),
                 None => state.describe_end().map(|text| {
                     let kind = if fact.kind == Kind::NoReadyPod { "ready" } else { "over" };
                     Link {
@@ -276,10 +281,15 @@ impl Graph<'_> {
                         entry: None,
                         step: fact.step,
                         state: fact.state,
+                        repair: repair.and_then(|id| self.facts[id].step),
                     }
                 }),
             };
-            links.extend(link.filter(|new| !links.iter().any(|it| new.is_like(it))));
+            for link in link.into_iter().chain(repair.map(|id| self.action(id))) {
+                if !links.iter().any(|known| link.is_like(known)) {
+                    links.push(link);
+                }
+            }
         }
         links.sort_by(|one, other| one.at.total_cmp(&other.at));
         // Nodes recover one by one, so the last one stands for all.
@@ -296,6 +306,19 @@ impl Graph<'_> {
             }
         }
         links
+    }
+
+    /// Returns the link for what undid a fact, at the time of that action.
+    fn action(&self, id: Id) -> Link {
+        Link { at: self.facts[id].start, ..self.link(&[id].into()) }
+    }
+
+    /// Returns the step that undid the last cause with which a fact could not end.
+    fn repair(&self, fact: &Fact) -> Option<Id> {
+        let causes = fact.causes.iter().map(|id| &self.facts[*id]);
+        let blockers = causes.filter(|cause| BLOCKERS.contains(&(cause.kind, fact.kind)));
+        let last = blockers.max_by(|one, other| one.end.total_cmp(&other.end))?;
+        last.ended_by.filter(|id| last.end <= fact.end && self.facts[*id].step.is_some())
     }
 
     /// Returns whether a state's record ends only because its act does.

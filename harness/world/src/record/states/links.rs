@@ -51,11 +51,21 @@ impl Run<'_> {
             if fact.kind == Kind::WebhookFailing {
                 self.facts.all[id].end = self.end_of_webhook_failure(fact);
             }
+            if let Some(detail) = self.unread_volumes(&self.facts[id], &causes) {
+                self.facts.all[id].detail = detail;
+            }
             self.facts.all[id].causes.extend(causes);
         }
         for id in self.facts.find(&[Kind::PullFailing], (f64::MIN, OPEN), |_| true) {
             self.split_off_back_off(id);
         }
+    }
+
+    /// Says what an etcd client has to do with a failed mount, which the kubelet's message does not.
+    fn unread_volumes(&self, fact: &Fact, causes: &[Id]) -> Option<String> {
+        let client =
+            causes.iter().map(|id| &self.facts[*id]).find(|it| it.kind == Kind::ClientHung)?;
+        (fact.kind == Kind::MountFailing).then(|| format!("{} are unreadable", client.subject))
     }
 
     /// Separates the time in which a registry fault is over and the kubelet has not pulled again.
@@ -139,6 +149,7 @@ impl Run<'_> {
         let own = |kinds: &[Kind], period| self.facts.find(kinds, period, |it| it.pod == Some(n));
         let lost = || self.facts.of(&[Kind::NodeLost], node, start);
         let exit = || self.last_exit(n, (pod.ready_since(at).next_up(), at));
+        let launch = || self.last_exit(n, (pod.created(), at)).otherwise(|| self.origin(pod));
         let hung = |resource| self.facts.of(&[Kind::ClientHung], resource, start);
         let profile = || self.records.scenario.platform.profile(&pod.service);
         let probe = |calls: Vec<String>| {
@@ -200,14 +211,23 @@ self.acts_on(step, node)
                 let blocked = blocked.otherwise(|| self.halted("kube-controller-manager", at));
                 [blocked, own(&REMOVALS, start)].concat()
             }
-            Kind::NotServing
-            | Kind::ProxyWithoutRoutes
-            | Kind::RoutesMissing
-            | Kind::CertificateMissing => {
-                self.last_exit(n, (pod.created(), at)).otherwise(|| self.origin(pod))
-            }
+            Kind::NotServing | Kind::RoutesMissing | Kind::CertificateMissing => launch(),
+            Kind::ProxyWithoutRoutes => [launch(), self.unblockers(n, at)].concat(),
             _ => Vec::new(),
         }
+    }
+
+    /// Returns the exits that ended the hung clients for which a pod's volumes had waited.
+    fn unblockers(&self, n: usize, at: f64) -> Vec<Id> {
+        let waits = self.facts.find(&[Kind::MountFailing], (f64::MIN, at), |it| it.pod == Some(n));
+        let causes = waits.iter().flat_map(|id| &self.facts[*id].causes).map(|id| &self.facts[*id]);
+        let hung = causes.filter(|cause| cause.kind == Kind::ClientHung && cause.end <= at);
+        hung.flat_map(|client| {
+            self.facts.find(&EXITS, (client.end, client.end), |exit| {
+                (&exit.machine, &exit.process) == (&client.machine, &client.process)
+            })
+        })
+        .collect()
     }
 
     /// Returns why another node has a pod's volume: that node is lost, or the pod was created while it was in use.

@@ -22,7 +22,7 @@ use StateKind::{
 pub const EXITS: [StateKind; 5] = [Killed, Stopped, Crashing, OutOfMemory, ProbeKills];
 /// The kinds of a control plane that is down.
 pub const DOWNTIMES: [StateKind; 4] = [NoQuorum, NoApiserver, ApiUnreachable, NoWrites];
-const APISERVER: &str = "kube-apiserver";
+pub const APISERVER: &str = "kube-apiserver";
 const ETCD: &str = "etcd";
 
 impl<'r> Run<'r> {

@@ -11,8 +11,9 @@ use harness_sim::Event;
 use mini_apiserver::rest_client::accessors::{items, split};
 
 use super::callers::is_harmless_bypass;
-use super::facts::{Fact, Id, OPEN, Otherwise};
+use super::facts::{Fact, Id, OPEN, Otherwise, sole};
 use super::objects::MESH;
+use super::processes::{APISERVER, EXITS};
 use super::{Events, Run, field};
 use crate::record::telemetry::{Miss, Note};
 
@@ -23,6 +24,8 @@ const REPORT_GAP: f64 = 90.0;
 const ETCD_REPORT_GAP: f64 = 15.0;
 /// A shorter time without a free core is a burst, and no overload.
 const BURST: f64 = 3.0;
+/// A server's exit and the end of its streams are at most this many seconds apart.
+const SHUTDOWN: f64 = 1.0;
 
 /// Single events: the event's kind, the state's kind, and the field with the subject.
 const SINGLE: [(&str, Kind, &str); 4] = [
@@ -195,11 +198,21 @@ impl Run<'_> {
                     if is_null {
                         let null = self.add_null(field(event, "namespace"), at);
                         fact = fact.detail("NullPointerException parsing null").after(null);
+                        fact.causes.extend(self.watch_closer(at, event));
                     }
                     self.facts.add(fact);
                 }
             }
         }
+    }
+
+    /// Returns the exit of the apiserver that closed a proxy's watch, and so made it list again. The
+    /// load balancer hides which one served the watch, so the exit must be the only one at that time.
+    fn watch_closer(&self, at: f64, report: &Event) -> Option<Id> {
+        let closed = at - field(report, "meta.unwatched").parse::<f64>().ok()?;
+        let period = (closed - SHUTDOWN, closed + SHUTDOWN);
+        let is_own = |exit: &Fact| exit.process == APISERVER && exit.start >= period.0;
+        sole(self.facts.find(&EXITS, period, is_own))
     }
 
     /// Adds the oldest Endpoints without subsets that a namespace has at a time.

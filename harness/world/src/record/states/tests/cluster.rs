@@ -249,3 +249,16 @@ fn rejection_that_is_reported_late_ends_with_a_complete_status() {
         assert_eq!(case.periods(Kind::CreationRejected), [(5.0, Some(7.0))]);
     }
 }
+
+#[test]
+fn frozen_proxy_refers_to_an_apiserver_restart_only_if_that_closed_its_watch() {
+    for (unwatched, steps) in [(Some("2.9"), &[0][..]), (Some("0.1"), &[]), (None, &[])] {
+        let mut case = Case::with(&["action = 'restart-apiservers'"]);
+        case.change(10.0, "master-1", "kube-apiserver", ComponentState::Stopped);
+        case.change(12.95, "master-1", "kube-apiserver", ComponentState::Running);
+        let mut fields = vec![("meta.null", "subsets")];
+        fields.extend(unwatched.map(|seconds| ("meta.unwatched", seconds)));
+        case.event(13.0, "mesh.namer.frozen", &fields);
+        assert_eq!(case.steps_behind(Kind::ProxyFrozen), steps, "{unwatched:?}");
+    }
+}
