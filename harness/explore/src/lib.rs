@@ -22,7 +22,6 @@ pub mod assumptions;
 mod attribution;
 mod causes;
 pub mod counterfactual;
-mod edit_scenario;
 mod ending;
 mod experiments;
 pub mod explain;

@@ -2,8 +2,10 @@
 //!
 //! `time`, `settings`, `action`, `platform`, [`commands`] and [`manifests`] hold the types that a
 //! [`Scenario`] is made of. `read` parses a file into them and reports the first mistake as an [`Error`];
-//! none of them imports it. [`outcome`] holds the result of a run, and [`causes`] its cause graph.
+//! none of them imports it. An [`Editor`] derives one scenario from another.
+//! [`outcome`] holds the result of a run, and [`causes`] its cause graph.
 
+mod acceptance;
 mod action;
 mod built_in;
 mod calls;
@@ -13,6 +15,7 @@ pub mod commands;
 mod course;
 #[cfg(feature = "defects")]
 pub mod defect_factor;
+mod edit;
 mod error;
 pub mod escape;
 mod format;
@@ -43,6 +46,7 @@ mod time;
 #[cfg(test)]
 mod tests;
 
+pub use acceptance::{Acceptance, AcceptedResult, Operation};
 pub use action::Action;
 pub use action::change::ChangeAction;
 pub use action::etcdctl::EtcdctlAction;
@@ -55,6 +59,7 @@ pub use built_in::{BUILT_IN, POLICIES};
 pub use calls::{Calls, Hop};
 pub use client::{Client, ClientKind};
 pub use course::Course;
+pub use edit::{Editor, NewStep};
 pub use error::Error;
 pub use format::{Format, FormatError};
 pub use library::{FindError, Source, find, source};

@@ -14,7 +14,7 @@ use crate::settings::{Setting, Settings};
 use crate::step::{Act, Step};
 use crate::system::SystemKind;
 use crate::time::calendar::Calendar;
-use crate::{Action, ObjectAction, known_names, placeholder, platform};
+use crate::{Acceptance, known_names, placeholder, platform};
 
 /// A checked scenario.
 #[derive(Clone, Debug)]
@@ -67,6 +67,10 @@ pub struct Scenario {
     pub references: Vec<Reference>,
     /// The random event that analyses can require before the main act.
     pub rare_event: Option<RareEvent>,
+    /// The regressions that do not fail the pull-request check.
+    pub accepted: Vec<Acceptance>,
+    /// The default number of pairs that a search runs.
+    pub pair_budget: Option<u32>,
     /// The text of its file, with the tables of an included file and the texts of its manifests, and
     /// with keys and keywords in their usual spelling.
     pub source: String,
@@ -265,16 +269,16 @@ impl Scenario {
 
     /// Whether [`Scenario::source`] contains a Secret, in its manifests or in a step.
     pub fn embeds_secret(&self) -> bool {
-        let applied = self.steps().flat_map(|step| match &step.action {
-            Action::Object(ObjectAction::Apply(text)) => self.manifests.objects_of(text),
-            _ => Vec::new(),
-        });
-        self.manifests
-            .objects
-            .iter()
-            .cloned()
-            .chain(applied)
-            .any(|object| object["kind"] == "Secret")
+        let mut objects = self.all_objects();
+        objects.extend(self.manifests.skipped.iter().cloned());
+        objects.iter().any(|object| object["kind"] == "Secret")
+    }
+
+    /// Returns the installed objects, and behind them those that steps apply.
+    pub fn all_objects(&self) -> Vec<serde_json::Value> {
+        let applied = self.steps().filter_map(|step| step.action.applied_manifest());
+        let applied = applied.flat_map(|text| self.manifests.objects_of(text));
+        self.manifests.objects.iter().cloned().chain(applied).collect()
     }
 
     /// Returns the hash of the file's text in hexadecimal, as results contain it.

@@ -2,6 +2,7 @@
 
 mod encoding;
 mod folder;
+pub mod helm;
 
 use saphyr_parser::{Event, Parser};
 use serde_json::Value;
@@ -138,7 +139,9 @@ pub fn hooks(object: &Value) -> Option<&str> {
 
 /// Returns whether `helm install` creates an object. `helm template` also prints the hooks for tests and deletions.
 pub fn is_installed(object: &Value) -> bool {
-    hooks(object).is_none_or(|list| list.split(',').any(|it| it.trim().ends_with("-install")))
+    hooks(object).is_none()
+        || helm::runs_at(object, "pre-install")
+        || helm::runs_at(object, "post-install")
 }
 
 /// Returns the line of a field such as `spec.ports[0].name` in the document that begins at the line `first`. For a

@@ -19,8 +19,8 @@ use super::run_cost::RunCost;
 use super::{guard, output, release_hint, request};
 use harness_explore::formats;
 use harness_explore::runs::{
-    Extent, Focus, InconclusiveRun, ProgressReporter, RunCache, RunQuery, RunStats, RunSummary,
-    Runs, conditioned_seeds,
+    Estimate, Extent, Focus, InconclusiveRun, ProgressReporter, RunCache, RunQuery, RunStats,
+    RunSummary, Runs, conditioned_seeds,
 };
 use harness_scenario::{Format, Request, Scenario, Settings, escape};
 
@@ -245,6 +245,8 @@ struct State {
     new_runs: usize,
     /// The number of new runs at the end of the analysis, if it is known.
     expected: Option<usize>,
+    /// An upper bound of that number, if the analysis has one.
+    most: Option<usize>,
 }
 
 impl State {
@@ -276,8 +278,14 @@ impl ProgressReporter for Bar {
         what.clone_into(&mut state.what);
         state.waiting = queries;
         if let Some(scenario) = state.scenario.as_ref().filter(|_| state.clock.is_none()) {
-            let bound = if state.expected.is_some() { "about" } else { "at least" };
-            announce(scenario, bound, state.expected.unwrap_or(queries), state.jobs);
+            let bound = match (state.most, state.expected) {
+                (Some(most), _) => {
+                    format!("at most {}; if nothing looks worse, about", counted(most, "run"))
+                }
+                (None, Some(_)) => "about".to_owned(),
+                (None, None) => "at least".to_owned(),
+            };
+            announce(scenario, &bound, state.expected.unwrap_or(queries), state.jobs);
         }
         let seconds = state.seconds();
         state.bar = Some(output::part_bar(queries, &state.describe(seconds)));
@@ -312,6 +320,11 @@ impl ProgressReporter for Bar {
         if let Some(bar) = self.0.lock().bar.take() {
             bar.finish_and_clear();
         }
+    }
+
+    fn expect_bounded_runs(&self, estimate: Estimate) {
+        self.expect_runs(estimate.usual);
+        self.0.lock().most = Some(estimate.most);
     }
 
     fn expect_runs(&self, remaining: usize) {

@@ -26,7 +26,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 4] = [
         &[
             ("sweep", "Try many seeds"),
             ("fuzz", "Try random faults"),
-            ("interactions", "Find and fix outages"),
+            ("interactions", "Find and fix outages, or check a pull request's manifests"),
             ("test", "Test a Kubernetes operator"),
         ],
     ),
@@ -57,12 +57,13 @@ Examples:
   anatomy run grpc-quota
   anatomy run zone-loss-9 --seed 3
   anatomy run endpoints-null --set linkerd=1.0.0
+  anatomy interactions shop.toml --against main.yaml --fail-on worse
 
 To use it in cargo test, see docs/library/tutorial.md.
 `anatomy help COMMAND` lists a command's options. The manual is docs/README.md.";
 
 /// The arguments of example commands. `test` has its own.
-const EXAMPLES: [&str; 17] = [
+const EXAMPLES: [&str; 18] = [
     "list monzo-2017",
     "run grpc-quota",
     "run endpoints-null --set linkerd=1.0.0",
@@ -76,6 +77,7 @@ const EXAMPLES: [&str; 17] = [
     "fuzz quiet-etcd --program etcd=/usr/bin/etcd",
     "interactions quiet-etcd --list",
     "interactions shop.toml",
+    "interactions shop.toml --against main.yaml --fail-on worse",
     "explain zone-loss-9",
     "explain monzo-2017-short",
     "cutsets zone-loss-9",

@@ -1,6 +1,7 @@
 //! `anatomy interactions` with the simulator.
 
 mod application;
+mod deploy;
 mod findings;
 mod worse;
 

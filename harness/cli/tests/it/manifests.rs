@@ -1,6 +1,7 @@
 //! Scenarios with manifests.
 
 mod import;
+mod releases;
 mod volumes;
 
 use test_support::requires;

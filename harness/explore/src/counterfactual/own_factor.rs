@@ -1,36 +1,16 @@
 //! Recognizes a factor that only sets a value of one step, as in `set = { timeout = "{limit}" }`.
 //! Such a factor and its step are one cause.
 
-use toml::{Table, Value};
-
 use super::causes::Cause;
 use super::explanation::Explanation;
-use harness_scenario::Scenario;
+use harness_scenario::{Editor, Scenario};
 
 /// Returns the number of the step that has `factor` in braces, if nothing else has.
 pub(crate) fn step_of_factor(scenario: &Scenario, factor: &str) -> Option<usize> {
     if !scenario.parameters.contains(factor) {
         return None;
     }
-    let (mut file, braces) = (scenario.source.parse::<Table>().ok()?, format!("{{{factor}}}"));
-    let lists = ["step", "rule"].map(|key| file.remove(key));
-    let steps = (1..).zip(lists.iter().flatten().filter_map(Value::as_array).flatten());
-    match Vec::from_iter(steps.filter(|(_, step)| uses(step, &braces)))[..] {
-        [(number, _)] if !uses(&file.into(), &braces) => Some(number),
-        _ => None,
-    }
-}
-
-/// Whether a part of a scenario file has a name in `braces`.
-pub(crate) fn uses(value: &Value, braces: &str) -> bool {
-    match value {
-        Value::String(text) => text.contains(braces),
-        Value::Array(all) => all.iter().any(|it| uses(it, braces)),
-        Value::Table(all) => {
-            all.iter().any(|(key, it)| key != "doc" && key != "summary" && uses(it, braces))
-        }
-        _ => false,
-    }
+    Editor::of(scenario).only_step_with(factor)
 }
 
 /// Sets [`Cause::same_as`] for each step whose own factor is an established cause too.

@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use toml::{Table, Value};
-
 use super::Experiments;
 use crate::counterfactual::but_for::{ButFor, rare_event_differs};
-use crate::counterfactual::own_factor::uses;
 use crate::runs::{Extent, RunQuery, RunSummary};
 use harness_scenario::outcome::{State, StateKind};
-use harness_scenario::{Scenario, Settings};
+use harness_scenario::{Editor, Scenario, Settings};
 
 /// A run, or `None` if the scenario does not allow the experiment.
 type Outcome = Result<Option<Arc<RunSummary>>, String>;
@@ -64,38 +61,29 @@ pub(super) fn share_switch(one: &State, other: &State) -> bool {
 /// Returns the run in which a state cannot arise.
 pub(super) fn suppress(on: &Experiments, state: &State) -> Outcome {
     let what = format!("suppressing {} of {}", state.kind.name(), state.subject);
+    let mut editor = Editor::of(&on.scenario);
     match switch(on, state) {
-        None => Ok(None),
-        Some(Switch::Rule(removal)) => on.run_with(&[removal]).map(Some),
-        Some(Switch::Service(keys)) => run(on, &what, |file| set(file, Some(&state.subject), keys)),
-        Some(Switch::ControlPlane(keys)) => run(on, &what, |file| set(file, None, keys)),
-        Some(Switch::Users) => run(on, &what, |file| {
-            *file.get_mut("users")?.get_mut("retries")? = 0.into();
-            Some(())
-        }),
-        Some(Switch::Manifests(text)) => {
-            run(on, &what, |file| file.insert("manifests".to_owned(), text.into()).map(drop))
-        }
+        None => return Ok(None),
+        Some(Switch::Rule(removal)) => return on.run_with(&[removal]).map(Some),
+        Some(Switch::Service(keys)) => editor.configure_service(&state.subject, keys),
+        Some(Switch::ControlPlane(keys)) => editor.configure_control_plane(keys),
+        Some(Switch::Users) => editor.configure_users(&[("retries", "0")]),
+        Some(Switch::Manifests(text)) => editor.set_manifests(vec![text]),
     }
+    run(on, &what, Some(editor))
 }
 
 /// Returns the run in which a fault or a surge lasts, or repeats, for `seconds`.
 pub(super) fn extend(on: &Experiments, step: usize, seconds: f64) -> Outcome {
     let Some(step) = on.planned(step) else { return Ok(None) };
-    let (key, value) = match step.repeat {
-        Some(repeat) => ("times", Value::from((seconds / repeat.every.as_secs_f64()) as i64 + 2)),
-        None => ("duration", Value::from(format!("{seconds:.0}s"))),
-    };
-    run(on, &format!("extending {}", step.switch()), |file| {
-        *file.get_mut("step")?.get_mut(step.number - 1)?.get_mut(key)? = value;
-        Some(())
-    })
+    let mut editor = Editor::of(&on.scenario);
+    let extended = editor.extend_step(step, seconds);
+    run(on, &format!("extending {}", step.switch()), extended.is_ok().then_some(editor))
 }
 
-fn run(on: &Experiments, what: &str, edit: impl FnOnce(&mut Table) -> Option<()>) -> Outcome {
-    let Scenario { found_by, source, .. } = &on.scenario;
-    let mut file: Table = source.parse().map_err(|error| format!("{found_by}: {error}"))?;
-    let Some((scenario, settings)) = edit(&mut file).and_then(|()| parse_edited(on, file)) else {
+/// `edited` is `None` if the edit is impossible.
+fn run(on: &Experiments, what: &str, edited: Option<Editor>) -> Outcome {
+    let Some((scenario, settings)) = edited.and_then(|editor| parse_edited(on, editor)) else {
         on.runs.record_impossible(what);
         return Ok(None);
     };
@@ -105,53 +93,17 @@ fn run(on: &Experiments, what: &str, edit: impl FnOnce(&mut Table) -> Option<()>
 }
 
 /// Reads an edited file. A factor whose only use the edit has overwritten would make it invalid.
-fn parse_edited(on: &Experiments, mut file: Table) -> Option<(Scenario, Settings)> {
-    let before = Value::Table(on.scenario.source.parse().ok()?);
-    let after = Value::Table(file.clone());
-    let is_unused =
-        |name: &str| [&before, &after].map(|it| uses(it, &format!("{{{name}}}"))) == [true, false];
-    let has_unused = on.scenario.parameters.iter().any(|it| is_unused(it));
-    if has_unused {
-        file.remove("constraint");
-        file.remove("cause");
-        for key in ["factor", "number"] {
-            if let Some(all) = file.get_mut(key).and_then(Value::as_array_mut) {
-                all.retain(|it| !it.get("name").and_then(Value::as_str).is_some_and(is_unused));
-            }
-        }
-    }
-    let text = toml::to_string(&file).ok()?;
-    let scenario = Scenario::parse(&on.scenario.name, &on.scenario.found_by, &text).ok()?;
+fn parse_edited(on: &Experiments, mut editor: Editor) -> Option<(Scenario, Settings)> {
+    let original = Editor::of(&on.scenario);
+    let mut unused = Vec::from_iter(on.scenario.parameters.iter().map(String::as_str));
+    unused.retain(|name| original.has_parameter(name) && !editor.has_parameter(name));
+    editor.remove_settings(&unused);
+    let scenario =
+        Scenario::parse(&on.scenario.name, &on.scenario.found_by, &editor.text()).ok()?;
     let mut settings = serde_json::to_value(&on.base.key.settings).ok()?;
-    settings.as_object_mut()?.retain(|name, _| !is_unused(name));
+    settings.as_object_mut()?.retain(|name, _| !unused.contains(&name.as_str()));
     let settings = serde_json::from_value(settings).ok()?;
     scenario.with_settings(&settings).is_ok().then_some((scenario, settings))
-}
-
-/// Sets keys of a service, or else of the control plane, including in steps that configure it.
-fn set(file: &mut Table, service: Option<&str>, keys: &[(&str, &str)]) -> Option<()> {
-    let has = |table: &Value, key: &str, text| table.get(key).and_then(Value::as_str) == text;
-    let own = match service {
-        Some(name) => {
-            let all = file.entry("service").or_insert(Value::Array(Vec::new())).as_array_mut()?;
-            if !all.iter().any(|it| has(it, "name", service)) {
-                all.push(Table::from_iter([("name".to_owned(), name.into())]).into());
-            }
-            all.iter_mut().find(|it| has(it, "name", service))?
-        }
-        None => file.entry("control-plane").or_insert(Table::new().into()),
-    };
-    own.as_table_mut()?.extend(keys.iter().map(|&(key, to)| (key.to_owned(), to.into())));
-    let lists = file.iter_mut().filter(|(key, _)| ["step", "rule"].contains(&key.as_str()));
-    let steps = lists.filter_map(|(_, list)| list.as_array_mut()).flatten();
-    for set in steps.filter(|it| has(it, "service", service)).filter_map(|it| it.get_mut("set")) {
-        for &(key, to) in keys {
-            if let Some(value) = set.get_mut(key) {
-                *value = to.into();
-            }
-        }
-    }
-    Some(())
 }
 
 /// Returns the manifests without a probe of one workload, or `None` if it has no such probe.

@@ -243,7 +243,7 @@ fn of_fault(kind: ActionKind) -> &'static [Generator] {
         | RemoveSilentMembers | ReplaceSilentMembers | Put | Get | Audit => &[],
         Configure | ConfigureControlPlane | Remove | InstallWebhook | RemoveWebhook => &[],
         Drain | Uncordon | UpgradeMasters | UpgradeNodes | EtcdDefrag | Surge | Apply | Patch
-        | Delete => &[],
+        | Delete | Release => &[],
     }
 }
 

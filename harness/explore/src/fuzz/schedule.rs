@@ -5,11 +5,9 @@ use std::time::Duration;
 use harness_env::Rng;
 use harness_env::rng::derive;
 use serde::{Serialize, Serializer};
-use toml::Value;
 
 use super::generators::{self, Generator, Steps};
-use crate::edit_scenario::with_steps;
-use harness_scenario::{Action, Scenario, Source};
+use harness_scenario::{Action, NewStep, Scenario, Source};
 
 /// The number of injections.
 const COUNT: std::ops::RangeInclusive<u64> = 4..=12;
@@ -81,12 +79,13 @@ impl Schedule {
         scenario: &Scenario,
     ) -> Result<(Source, Scenario), String> {
         let steps = self.timed_steps(scenario).map(|(index, at, action)| {
-            let (mut step, kind) = (action.to_table(), &self.injections[index].kind);
-            step.insert("actor".to_owned(), Value::from("chance"));
-            step.insert("doc".to_owned(), Value::from(format!("drawn: {kind}")));
-            (at, step)
+            let doc = Some(format!("drawn: {}", self.injections[index].kind));
+            NewStep { at, actor: "chance", action, factor: None, doc }
         });
-        with_steps(source, scenario, steps.collect())
+        source.edit(|editor| {
+            editor.insert_steps(scenario.main_act(), steps);
+            Ok(())
+        })
     }
 
     /// Returns each action with the index of its injection and its time in the main act.

@@ -353,7 +353,13 @@ pub(super) fn search_schedule(
 /// Returns the text of a scenario, with the search's settings as its defaults.
 fn saved_text(plan: &Plan, source: Source) -> Result<String, String> {
     match plan.settings.non_defaults(&plan.scenario).next() {
-        Some(_) => crate::edit_scenario::with_defaults(&source, &plan.settings),
+        Some(_) => {
+            let edited = source.edit(|editor| {
+                editor.set_defaults(&plan.settings);
+                Ok(())
+            });
+            Ok(edited?.0.text)
+        }
         None => Ok(source.text),
     }
 }

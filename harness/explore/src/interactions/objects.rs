@@ -1,24 +1,23 @@
 //! Reads the objects of a scenario, and puts other objects in their place.
 
 use harness_scenario::manifests::Manifests;
-use harness_scenario::{Scenario, Source};
+use harness_scenario::{Editor, Scenario, Source};
 use serde_json::{Value, json};
 use toml::Table;
 
-use super::stage::{Stage, list};
+use super::stage::Stage;
 use super::yaml;
 
-/// The keys that decide how manifests are read, and the required ones.
-const FRAME_KEYS: [&str; 7] =
-    ["title", "time-zero", "literal-manifests", "cluster", "act", "factor", "number"];
-/// A journey that needs no workload.
-const ANY_JOURNEY: &str = "workload.patience = '1s'
-    workload.journey = [{ name = 'any', entry = 'api-list', rate = 1, objective = 1 }]";
 /// The object that keeps a scenario's factors in use while other manifests are read.
 const SETTINGS: &str = "anatomy-settings";
 
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+/// Returns `NAMESPACE/NAME`.
+pub(super) fn key(object: &Value) -> String {
+    format!("{}/{}", text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]))
 }
 
 /// Returns the fields that identify an object.
@@ -39,21 +38,20 @@ pub(super) fn sorted(manifests: &Manifests) -> Vec<Value> {
         if manifests.workloads.iter().any(|workload| workload.is_defined_by(object)) {
             return (true, false, name, String::new());
         }
-        let key = Some(format!("{}/{name}", text(&object["metadata"]["namespace"])));
+        let key = Some(key(object));
         let is_route = manifests.workloads.iter().any(|workload| workload.route == key);
         (false, !is_route, name, identity(object).to_string())
     });
     objects
 }
 
-/// Makes these objects the manifests in a table of `scenario`.
-pub(super) fn install(table: &mut Table, scenario: &Scenario, mut objects: Vec<Value>) {
+/// Makes these objects the manifests of an edited `scenario`.
+pub(super) fn install(editor: &mut Editor, scenario: &Scenario, mut objects: Vec<Value>) {
     // The objects have their factors filled in, and a scenario with an unused factor is invalid.
     if let Some(object) = objects.first_mut().filter(|_| !scenario.parameters.is_empty()) {
         object["metadata"]["annotations"]["anatomy/settings"] = json!(placeholders(scenario));
     }
-    let texts = Vec::from_iter(objects.chunks(1).map(yaml::documents));
-    table.insert("manifests".to_owned(), texts.into());
+    editor.set_manifests(objects.chunks(1).map(yaml::documents).collect());
 }
 
 fn placeholders(scenario: &Scenario) -> String {
@@ -98,24 +96,16 @@ pub(super) fn read_instead(
     // A later entry overrides an object of an earlier one.
     texts.insert(entries.first_path.min(texts.len()), given.to_owned());
 
-    let mut table = current.source_table();
-    table.retain(|key, _| FRAME_KEYS.contains(&key));
-    table.extend(ANY_JOURNEY.parse::<Table>().expect("valid TOML"));
-    let is_literal = table.get("literal-manifests") == Some(&toml::Value::Boolean(true));
-    let parameters = &current.scenario.parameters;
-    for key in ["factor", "number"] {
-        list(&mut table, key).retain(|setting| {
-            !is_literal && setting["name"].as_str().is_some_and(|name| parameters.contains(name))
-        });
-    }
+    let mut editor = current.editor();
+    editor.keep_only_frame(&current.scenario.parameters);
     let settings = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": SETTINGS },
         "data": { "names": placeholders(&current.scenario) },
     });
     texts.push(yaml::documents(&[settings]));
-    table.insert("manifests".to_owned(), texts.into());
+    editor.set_manifests(texts);
 
-    let frame = Source { text: table.to_string(), ..written.clone() };
+    let frame = editor.source(written);
     let mut manifests =
         Manifests::clone(&frame.parse().map_err(|error| error.to_string())?.manifests);
     manifests.objects.retain(|object| object["metadata"]["name"] != SETTINGS);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Scenario, Source};
@@ -86,7 +87,10 @@ pub fn search(
     }
     let earlier = options.against.as_ref();
     let base = earlier.map(|it| Base::of(it, stage)).transpose()?.flatten();
-    let background = background_loss(stage, open, expected_runs(stage, selection, options))?;
+    open(&stage.scenario)
+        .map_err(SearchError::Invalid)?
+        .expect_runs(expected_runs(stage, selection, options));
+    let background = background_loss(&*healthy_run(stage, open)?);
     let runner = &Runner { open, options, background };
     let rechecked = earlier.map(|it| it.cases.iter().map(|case| check::rerun(runner, stage, case)));
     let rechecked: Option<Vec<_>> = rechecked.map(Result::from_iter).transpose()?;
@@ -138,21 +142,23 @@ pub fn search(
     })
 }
 
-/// Checks the scenario at its full length, because the window is too short to show a slow failure. Returns
-/// its lost time per second.
-pub(super) fn background_loss(
+/// Checks the scenario at its full length, because the window is too short to show a slow failure.
+pub(super) fn healthy_run(
     stage: &Stage,
     open: Open<'_, '_>,
-    expected_runs: usize,
-) -> Result<f64, SearchError> {
+) -> Result<Arc<RunSummary>, SearchError> {
     let query =
         RunQuery::new(stage.settings.clone(), stage.seed, Extent::UntilSeverity(Severity::Partial));
     let runs = open(&stage.scenario).map_err(SearchError::Invalid)?;
-    runs.expect_runs(expected_runs);
     let runs = runs.execute("baseline", &[query]);
     let runs = runs.map_err(|why| SearchError::Unhealthy(format!("its run fails: {why}")))?;
     check_health(&stage.scenario, &runs[0])?;
-    Ok(runs[0].lost_seconds() / duration(&runs[0]).max(1.0))
+    Ok(runs[0].clone())
+}
+
+/// Returns the lost time per second of a healthy run.
+pub(super) fn background_loss(run: &RunSummary) -> f64 {
+    run.lost_seconds() / duration(run).max(1.0)
 }
 
 /// Estimates the runs of a whole search.

@@ -11,14 +11,14 @@ use harness_env::rng::derive;
 use harness_scenario::outcome::StepOutcome;
 use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::recipe::{Change, Effect};
-use harness_scenario::{Act, Action, ChangeAction, Scenario, Settings, Source, Step};
+use harness_scenario::{
+    Act, Action, ChangeAction, Editor, Kind, NewStep, Scenario, Settings, Source, Step,
+};
 use serde::{Deserialize, Serialize};
-use toml::{Table, Value};
 
 use super::call_graph::CallGraph;
 use super::candidates::{Candidate, hyphenate, title};
 use super::objects;
-use crate::edit_scenario::with_defaults;
 
 /// The time that the scenario's own steps get to take effect.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
@@ -70,7 +70,7 @@ pub struct Stage {
     pub(super) timing: Timing,
     pub(super) seed: u64,
     /// The same scenario, ending with the window.
-    table: Table,
+    shortened: Editor,
     /// The start of the first candidate, in seconds from the start of the last act.
     start: u64,
 }
@@ -98,7 +98,7 @@ impl Stage {
         let mut stage = Stage::unsorted(source, settings, seed, timing)?;
         let Scenario { manifests, parameters, .. } = &*stage.scenario;
         if manifests.is_given && parameters.is_empty() {
-            objects::install(&mut stage.table, &stage.scenario, objects::sorted(manifests));
+            objects::install(&mut stage.shortened, &stage.scenario, objects::sorted(manifests));
         }
         Ok(stage)
     }
@@ -109,31 +109,30 @@ impl Stage {
         seed: u64,
         timing: Timing,
     ) -> Result<Self, String> {
-        let source = Source { text: with_defaults(source, settings)?, ..source.clone() };
-        let scenario = Arc::new(source.parse().map_err(|error| error.to_string())?);
+        let (source, scenario) = source.edit(|editor| {
+            editor.set_defaults(settings);
+            Ok(())
+        })?;
+        let scenario = Arc::new(scenario);
         let act = last_act(&scenario);
         let end = |step| scenario.step_time(act, step, settings) + busy_time(step);
         let busy = act.steps.iter().map(end).max().unwrap_or_default();
         let start = (busy.as_secs() + 1).next_multiple_of(WIDTH as u64);
 
-        let mut table: Table = source.text.parse().map_err(|error| format!("{error}"))?;
-        // They describe the original run.
-        table.retain(|key, _| !["summary", "phase", "reference"].contains(&key));
-        table.extend(i64::try_from(seed).map(|seed| ("seed".to_owned(), Value::from(seed))));
-        let act = list(&mut table, "act").last_mut().and_then(Value::as_table_mut);
-        let act = act.expect("a checked scenario has an act");
-        act.retain(|key, _| ["name", "doc", "starts", "assumption"].contains(&key));
+        let mut shortened = Editor::of(&scenario);
+        shortened.remove_recorded_incident();
+        shortened.remove_acceptances();
+        shortened.set_seed(seed);
         let calls = CallGraph::of(&scenario, settings);
         let settings = settings.clone();
-        Ok(Stage { source, calls, scenario, settings, timing, seed, table, start }.extended(0))
+        Ok(Stage { source, calls, scenario, settings, timing, seed, shortened, start }.extended(0))
     }
 
     /// Returns a stage whose runs end this many seconds after the window.
     pub(super) fn extended(&self, seconds: u64) -> Stage {
         let mut stage = self.clone();
         let end = self.start + self.timing.gap + self.timing.window + seconds;
-        let act = list(&mut stage.table, "act").last_mut().and_then(Value::as_table_mut);
-        extend(act.expect("a checked scenario has an act"), [("ends", &format!("+{end}s"))]);
+        stage.shortened.end_last_act_after(end);
         stage
     }
 
@@ -142,46 +141,43 @@ impl Stage {
     /// # Errors
     /// The shortened scenario is invalid.
     pub fn baseline(&self) -> Result<Arc<Scenario>, String> {
-        Ok(self.load(&Source { text: self.table.to_string(), ..self.source.clone() })?.0)
+        Ok(self.load(&self.shortened.source(&self.source))?.0)
     }
 
     /// Returns the user's scenario, with its manifests inline.
-    pub(super) fn source_table(&self) -> Table {
-        self.source.text.parse().expect("a generated scenario is TOML")
+    pub(super) fn editor(&self) -> Editor {
+        let mut editor = Editor::of(&self.scenario);
+        editor.remove_acceptances();
+        editor
     }
 
-    /// Returns the stage of an edited [`Stage::source_table`] with these objects, which it installs in this order.
+    /// Returns the stage of an edited [`Stage::editor`] with these objects, which it installs in this order.
     pub(super) fn edited(
         &self,
-        mut table: Table,
+        mut editor: Editor,
         objects: Vec<serde_json::Value>,
     ) -> Result<Stage, String> {
-        objects::install(&mut table, &self.scenario, objects);
-        let source = Source { text: table.to_string(), ..self.source.clone() };
+        objects::install(&mut editor, &self.scenario, objects);
+        let source = editor.source(&self.source);
         Stage::unsorted(&source, &self.load(&source)?.1, self.seed, self.timing)
     }
 
     /// Returns the stage that a search would have if the manifests held these objects.
     pub(super) fn with_objects(&self, objects: Vec<serde_json::Value>) -> Result<Stage, String> {
-        let edited = self.edited(self.source_table(), objects)?;
+        let edited = self.edited(self.editor(), objects)?;
         Stage::new(&edited.source, &edited.settings, self.seed, self.timing)
     }
 
     /// Returns the objects as the user wrote them, without defaults. It omits templates that are not YAML.
     pub(super) fn written_objects(&self) -> Vec<serde_json::Value> {
-        let table = self.source_table();
-        let texts = match table.get("manifests") {
-            Some(Value::Array(texts)) => Vec::from_iter(texts),
-            one => Vec::from_iter(one),
-        };
-        let parsed =
-            texts.iter().filter_map(|it| apimachinery::manifest::objects(it.as_str()?).ok());
-        parsed.flatten().map(|(_, object)| object).collect()
+        let texts = self.editor();
+        let parsed = texts.manifests().into_iter().map(apimachinery::manifest::objects);
+        parsed.flatten().flatten().map(|(_, object)| object).collect()
     }
 
     /// Returns the scenario's `pair-budget`.
     pub(super) fn pair_budget(&self) -> Option<usize> {
-        self.table.get("pair-budget")?.as_integer()?.try_into().ok()
+        self.scenario.pair_budget.map(|budget| budget as usize)
     }
 
     /// Whether a step in a run of [`Stage::file`] belongs to a candidate.
@@ -201,21 +197,15 @@ impl Stage {
         names.find(|name| self.settings.iter().all(|it| it.0 != name)).expect("an endless list")
     }
 
-    fn add_factor(&self, table: &mut Table, name: &str, levels: [&str; 2], doc: &str) {
-        let mut factor = Table::from_iter([("levels".to_owned(), Value::from(levels.to_vec()))]);
-        extend(&mut factor, [("name", &self.unused(name)), ("kind", "fault"), ("doc", doc)]);
-        list(table, "factor").push(factor.into());
+    fn add_factor(&self, editor: &mut Editor, name: &str, levels: [&str; 2], doc: &str) {
+        editor.add_factor(&self.unused(name), Kind::Fault, &levels, doc);
     }
 
-    fn add_step(&self, table: &mut Table, at: f64, factor: &str, action: &Action) {
-        let mut step = action.to_table();
+    fn add_step(&self, editor: &mut Editor, at: f64, factor: &str, action: &Action) {
         let actor = if matches!(action, Action::Fault(_)) { "chance" } else { "ops" };
-        let (act, at) = (last_act(&self.scenario).name.as_str(), format!("+{at}s"));
-        extend(
-            &mut step,
-            [("act", act), ("at", &at), ("actor", actor), ("factor", &self.unused(factor))],
-        );
-        list(table, "step").push(step.into());
+        let factor = self.unused(factor);
+        let step = NewStep { at, actor, action, factor: Some(&factor), doc: None };
+        editor.append_step(last_act(&self.scenario), &step);
     }
 
     /// Parses a derived scenario, and carries over the settings that a file cannot hold.
@@ -238,36 +228,37 @@ impl Stage {
         &'s self,
         candidates: &'s [Candidate],
     ) -> Result<Catalog<'s>, String> {
-        let (mut table, end) = (self.table.clone(), self.time(1) + self.timing.window as f64);
-        self.add_factor(&mut table, "candidates", ["off", "on"], "the steps that a search starts");
+        let mut editor = self.shortened.clone();
+        let end = self.time(1) + self.timing.window as f64;
+        self.add_factor(&mut editor, "candidates", ["off", "on"], "the steps that a search starts");
         for (_, action) in candidates.iter().flat_map(|it| &it.steps) {
-            self.add_step(&mut table, end, "candidates", action);
+            self.add_step(&mut editor, end, "candidates", action);
         }
-        let (scenario, settings) =
-            self.load(&Source { text: table.to_string(), ..self.source.clone() })?;
+        let (scenario, settings) = self.load(&editor.source(&self.source))?;
         Ok(Catalog { stage: self, candidates, scenario, settings })
     }
 
     /// Returns the scenario file of one candidate or a pair.
     pub fn file(&self, candidates: &[Candidate]) -> Source {
-        let (mut table, mut steps) = (self.table.clone(), Vec::new());
+        let mut editor = self.shortened.clone();
+        let mut steps = Vec::new();
         for (position, (candidate, factor)) in candidates.iter().zip(POSITIONS).enumerate() {
-            self.add_factor(&mut table, factor, ["on", "off"], &candidate.label());
+            self.add_factor(&mut editor, factor, ["on", "off"], &candidate.label());
             let own = candidate.steps.iter();
             steps.extend(own.map(|(delay, action)| (self.time(position) + delay, factor, action)));
         }
         steps.sort_by(|a, b| a.0.total_cmp(&b.0));
         for (at, factor, action) in steps {
-            self.add_step(&mut table, at, factor, action);
+            self.add_step(&mut editor, at, factor, action);
         }
         let (notice, remark) = match self.scenario.manifests.is_given {
             true => (COPY_NOTICE, " (embeds a copy of the manifests)"),
             false => ("", ""),
         };
-        extend(&mut table, [("title", &(title(candidates) + remark))]);
+        editor.set_title(&(title(candidates) + remark));
         Source {
             name: file_stem(candidates),
-            text: format!("{notice}{table}"),
+            text: format!("{notice}{}", editor.text()),
             ..self.source.clone()
         }
     }
@@ -346,13 +337,4 @@ fn busy_time(step: &Step) -> Duration {
         _ => Duration::ZERO,
     };
     step.repeat.map_or(Duration::ZERO, |it| it.every * (it.times - 1)) + length + SETTLE_TIME
-}
-
-pub(super) fn list<'t>(table: &'t mut Table, key: &str) -> &'t mut Vec<Value> {
-    let value = table.entry(key).or_insert(Value::Array(Vec::new()));
-    value.as_array_mut().expect("a checked scenario has a list here")
-}
-
-fn extend<const N: usize>(table: &mut Table, keys: [(&str, &str); N]) {
-    table.extend(keys.map(|(key, value)| (key.to_owned(), Value::from(value))));
 }

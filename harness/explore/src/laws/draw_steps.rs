@@ -154,8 +154,8 @@ impl Draw {
             Configure | ConfigureControlPlane | Remove | InstallWebhook | RemoveWebhook => vec![],
             Drain | Uncordon | UpgradeMasters | UpgradeNodes | EtcdDefrag | Surge | Apply
             | Patch | Delete | PullError => vec![],
-            // Random scenarios have no real programs.
-            Trap | Command | FlipBit | TruncateFile => vec![],
+            // Random scenarios have neither real programs nor manifests.
+            Trap | Command | FlipBit | TruncateFile | Release => vec![],
         }
     }
 

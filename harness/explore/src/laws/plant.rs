@@ -33,7 +33,7 @@ const HARMS: &[Harm] = &[
     (Cluster::Any, &["action = 'power-off', on = 'node-2'"], "action = 'power-on', on = 'node-2'", &["node-2"]),
     (Cluster::Manifests, &["action = 'apply', manifest = '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {matchLabels: {app: api}}}}'"], "action = 'delete', object = 'networkpolicy/deny'", &["a NetworkPolicy drops"]),
     (Cluster::Any, &["action = 'surge', journey = 'visits', rate = 12, duration = '70s'"], "", &["api is overloaded", "timed out at api"]),
-    (Cluster::Manifests, &["action = 'patch', object = 'service/api', patch = 'spec: {selector: {app: none}}'"], "action = 'patch', object = 'service/api', patch = 'spec: {selector: {app: api}}'", &["has no endpoints"]),
+    (Cluster::Manifests, &["action = 'patch', object = 'service/api', patch = 'spec: {selector: {app: none}}'"], "action = 'release', manifest = INITIAL", &["has no endpoints"]),
     (Cluster::Any, &["action = 'kill', on = 'service api', every = '20s', times = 3"], "", &["killed"]),
     (Cluster::Manifests, &["action = 'pull-error', duration = '50s'", "action = 'delete', object = 'pods', selector = 'app=api'"], "", &["cannot pull"]),
     (Cluster::Any, &["action = 'partition', from = 'node-1', to = 'node-2, node-3'"], "action = 'heal'", &["partition"]),
@@ -115,19 +115,16 @@ fn workload(name: &str, replicas: u32, node: u32) -> String {
     )
 }
 
+/// Returns a TOML string with all workloads. It replaces `INITIAL` in the keys of a step.
+fn initial_manifests() -> String {
+    let all = [workload("web", 1, 1), workload("api", 2, 2), workload("other", 1, 3)];
+    format!("\"\"\"\n{}\"\"\"", all.concat())
+}
+
 /// Returns the keys of a scenario with Kubernetes, apart from its act and its steps.
 fn with_kubernetes(cluster: Cluster, has_manifests: bool) -> String {
     let (manifests, replicas) = match has_manifests {
-        true => {
-            let all = [("web", 1, 1), ("api", 2, 2), ("other", 1, 3)];
-            (
-                format!(
-                    "manifests = \"\"\"\n{}\"\"\"",
-                    all.map(|it| workload(it.0, it.1, it.2)).concat()
-                ),
-                "",
-            )
-        }
+        true => (format!("manifests = {}", initial_manifests()), ""),
         false => (String::new(), ", replicas = 2"),
     };
     let (way, callee) = match cluster {
@@ -178,6 +175,7 @@ impl Case {
         }
         steps.sort_by_key(|step| step.0);
         let steps = steps.iter().map(|(at, actor, keys)| {
+            let keys = keys.replace("INITIAL", &initial_manifests());
             format!("{{ act = 'day', at = '+{at}s', actor = '{actor}', {keys} }},\n")
         });
         let text = format!(

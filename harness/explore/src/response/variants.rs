@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use super::action_variants::action_variants;
 use super::unsafe_action::{Change, UnsafeControlAction};
-use crate::edit_scenario::{steps_of, with_action, without_step};
 use harness_scenario::{Act, Action, End, Kind, Scenario, Settings, Source, Step};
 
 /// A scenario with one unsafe step.
@@ -117,7 +116,7 @@ impl Templates<'_> {
         let steps = self.scenario.steps();
         let several = steps.filter(|s| s.factor.as_deref() == Some(self.group.factor)).count() > 1;
         let one_less = numbers.iter().enumerate().filter(|_| several).filter_map(|(n, number)| {
-            let changed = without_step(self.source, *number).ok()?;
+            let changed = self.source.edit(|editor| editor.remove_step(*number)).ok()?;
             self.changed(
                 UnsafeControlAction::NotDone,
                 format!("not done{}", self.which(n)),
@@ -187,7 +186,9 @@ impl Templates<'_> {
                             .and_then(|settings| self.with(&settings, &set))
                             .map(|settings| self.variant(variant.control_action, what, settings))
                     }
-                    Change::Action(action) => with_action(self.source, number, &action)
+                    Change::Action(action) => self
+                        .source
+                        .edit(|editor| editor.replace_action(number, &action))
                         .ok()
                         .and_then(|changed| self.changed(variant.control_action, what, changed)),
                 });
@@ -208,9 +209,11 @@ impl Templates<'_> {
         Some(Variant { changed, ..self.variant(control_action, what, settings) })
     }
 
-    /// Returns the indices of the steps in the text.
+    /// Returns the numbers of the act's steps that the factor governs.
     fn numbers(&self) -> Vec<usize> {
-        steps_of(self.source, &self.act.name, self.group.factor)
+        let steps =
+            self.act.steps.iter().filter(|step| step.factor.as_deref() == Some(self.group.factor));
+        steps.map(|step| step.number).collect()
     }
 
     /// Describes the position of a step if there are several.

@@ -11,7 +11,7 @@ use std::sync::{Arc, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use super::focus::{Focus, Subject};
-use super::progress::ProgressReporter;
+use super::progress::{Estimate, ProgressReporter};
 use super::query::{Extent, RunQuery};
 use super::run_cache::RunCache;
 use super::summary::RunSummary;
@@ -150,6 +150,11 @@ impl<'a> Runs<'a> {
     /// Reports about how many runs the analysis still needs.
     pub fn expect_runs(&self, remaining: usize) {
         self.progress.expect_runs(remaining);
+    }
+
+    /// Reports how many runs the whole analysis needs.
+    pub(crate) fn expect_bounded_runs(&self, estimate: Estimate) {
+        self.progress.expect_bounded_runs(estimate);
     }
 
     /// Reports a result that is known before the analysis ends.

@@ -28,7 +28,7 @@ pub use conditioned_seeds::Seeds;
 pub use executor::{Execute, ExecuteFamily, RunStats, Runs};
 pub use focus::Focus;
 pub(crate) use focus::Subject;
-pub use progress::{NoProgress, ProgressReporter, RunCounter};
+pub use progress::{Estimate, NoProgress, ProgressReporter, RunCounter};
 pub use query::{Extent, RunQuery};
 pub use run_cache::RunCache;
 pub use summary::RunSummary;

@@ -4,6 +4,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::summary::RunSummary;
 
+/// The number of runs of an analysis that adds runs while a result is in doubt.
+#[derive(Clone, Copy, Debug)]
+pub struct Estimate {
+    /// The number without any doubt.
+    pub usual: usize,
+    /// An upper bound.
+    pub most: usize,
+}
+
 /// Receives the progress of queries.
 pub trait ProgressReporter: Sync {
     /// Begins a number of queries, for the given purpose.
@@ -14,6 +23,8 @@ pub trait ProgressReporter: Sync {
     fn end(&self);
     /// Reports about how many runs the analysis still needs, including those of the current queries.
     fn expect_runs(&self, _remaining: usize) {}
+    /// Reports how many runs the whole analysis needs.
+    fn expect_bounded_runs(&self, _estimate: Estimate) {}
     /// Reports a result that is known before the analysis ends.
     fn report_early(&self, _text: &str) {}
 }

@@ -175,6 +175,9 @@ actions! {
     FlipBit "flip-bit", Fault, [Standalone] needs RealPrograms, ["on", "file"];
     /// Truncates a real program's data file.
     TruncateFile "truncate-file", Fault, [Standalone] needs RealPrograms, ["on", "file"];
+    /// [Replaces the manifests](outages/manifests.md#releases) with `manifest`: applies its objects, deletes the
+    /// others, and runs Helm's upgrade hooks.
+    Release "release", Change, [Kubernetes] needs CurrentKubernetes, ["manifest"];
 }
 
 impl ActionKind {

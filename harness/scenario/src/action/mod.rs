@@ -114,6 +114,14 @@ impl Action {
         }
     }
 
+    /// Returns the manifest whose objects it creates or updates.
+    pub fn applied_manifest(&self) -> Option<&str> {
+        match self {
+            Action::Object(ObjectAction::Apply(text) | ObjectAction::Release(text)) => Some(text),
+            _ => None,
+        }
+    }
+
     /// Returns its effect if it injects or ends faults.
     pub fn fault_effect(&self) -> Option<FaultEffect> {
         if let Action::Fault(fault) = self { Some(fault.effect()) } else { None }

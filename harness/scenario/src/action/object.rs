@@ -24,6 +24,8 @@ pub enum ObjectAction {
     Delete(Selection),
     /// Deletes the objects of a manifest.
     Withdraw(String),
+    /// Applies a manifest with its Helm hooks, and deletes the installed objects that it lacks.
+    Release(String),
 }
 
 /// Objects of one resource.
@@ -60,7 +62,7 @@ impl ObjectAction {
     /// Describes its arguments in one line.
     pub fn describe(&self) -> String {
         match self {
-            Self::Apply(text) | Self::Withdraw(text) => {
+            Self::Apply(text) | Self::Withdraw(text) | Self::Release(text) => {
                 let objects = manifest::objects(text).unwrap_or_default();
                 let names = objects.iter().take(NAMED_MAX).map(|(_, it)| describe_object(it));
                 let names = names.collect::<Vec<_>>().join(", ");
@@ -104,7 +106,7 @@ impl ObjectAction {
     /// path or a `$(…)` expression can name a field.
     pub fn may_write(&self, word: &str) -> bool {
         let parsed = match self {
-            Self::Apply(text) => manifest::documents(text),
+            Self::Apply(text) | Self::Release(text) => manifest::documents(text),
             Self::Patch(_, text) => manifest::documents(text)
                 .or_else(|_| manifest::documents(&placeholder::to_words(text).unwrap_or_default())),
             Self::Delete(_) | Self::Withdraw(_) => return false,
@@ -119,6 +121,7 @@ impl ObjectAction {
         };
         match self {
             Self::Apply(manifest) => (Kind::Apply, vec![text(manifest)]),
+            Self::Release(manifest) => (Kind::Release, vec![text(manifest)]),
             Self::Patch(it, patch) => (Kind::Patch, [select(it), vec![text(patch)]].concat()),
             Self::Delete(it) => (Kind::Delete, select(it)),
             Self::Withdraw(manifest) => (Kind::Delete, vec![None, None, None, text(manifest)]),
@@ -128,7 +131,7 @@ impl ObjectAction {
     /// Returns the texts that can have placeholders. A manifest has none, because pods use `$(NAME)` too.
     pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
         let (selection, patch) = match self {
-            Self::Apply(_) | Self::Withdraw(_) => return Vec::new(),
+            Self::Apply(_) | Self::Withdraw(_) | Self::Release(_) => return Vec::new(),
             Self::Patch(selection, patch) => (selection, Some(patch)),
             Self::Delete(selection) => (selection, None),
         };

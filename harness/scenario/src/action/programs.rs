@@ -23,6 +23,9 @@ pub enum Programs {
     Pod(String),
 }
 
+/// The beginning of the text of [`Programs::Service`].
+pub(super) const SERVICE: &str = "service ";
+
 const WORDS: [(&str, Programs); 6] = [
     ("apiservers", Programs::Apiservers),
     ("controller-managers", Programs::ControllerManagers),
@@ -34,7 +37,7 @@ const WORDS: [(&str, Programs); 6] = [
 
 impl Programs {
     pub(super) fn parse(text: &str) -> Option<Self> {
-        if let Some(name) = text.strip_prefix("service ") {
+        if let Some(name) = text.strip_prefix(SERVICE) {
             return Some(Programs::Service(name.to_owned()));
         }
         if let Some(name) = text.strip_prefix("pod ") {
@@ -58,7 +61,7 @@ impl Programs {
 impl fmt::Display for Programs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Programs::Service(name) => write!(f, "service {name}"),
+            Programs::Service(name) => write!(f, "{SERVICE}{name}"),
             Programs::Pod(name) => write!(f, "pod {name}"),
             _ => WORDS
                 .iter()

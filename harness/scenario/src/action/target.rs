@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::action::programs::Programs;
+use crate::action::programs::{Programs, SERVICE};
 use crate::placeholder;
 use crate::settings::Settings;
 
@@ -249,6 +249,18 @@ impl Target {
             *self = target.ok_or_else(|| format!("the target `{text}` does not exist"))?.into();
         }
         Ok(())
+    }
+
+    /// Replaces the service names in the text of a target.
+    pub(crate) fn rename_services(text: &str, new_name: &dyn Fn(&str) -> Option<String>) -> String {
+        let mut renamed = String::new();
+        for part in text.split_inclusive([' ', ',']) {
+            let word = part.trim_end_matches([' ', ',']);
+            let is_name = [SERVICE, NODE_OF, ZONE_OF].iter().any(|start| renamed.ends_with(start));
+            renamed += &is_name.then(|| new_name(word)).flatten().unwrap_or(word.to_owned());
+            renamed += &part[word.len()..];
+        }
+        renamed
     }
 
     /// Returns the factor in the text.

@@ -1,8 +1,11 @@
 //! The objects that a scenario installs, and the services that they are.
 
+mod addresses;
 mod databases;
 mod ports;
+pub mod release;
 mod resources;
+pub mod volumes;
 mod webhooks;
 mod workloads;
 
@@ -12,13 +15,16 @@ use std::path::PathBuf;
 use apimachinery::{items, manifest};
 use serde_json::Value;
 
+pub use addresses::{Addresses, RefutedGuess, texts_below};
 pub use databases::{VolatileData, is_data_path, is_data_store};
 pub(crate) use ports::{PROBES, port_warnings};
 pub use ports::{open_ports, probe_port};
 pub use resources::ApiResource;
 pub use webhooks::WebhookPort;
 pub(crate) use workloads::Services;
-pub use workloads::{InstalledWorkload, main_container, repository, server_containers};
+pub use workloads::{
+    InstalledWorkload, main_container, repository, server_containers, settings_annotation,
+};
 
 /// The manifests of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,6 +35,8 @@ pub struct Manifests {
     pub namespace: String,
     /// The objects that exist before the first act, in the order of their creation.
     pub objects: Vec<Value>,
+    /// The objects that are not installed: those of unknown kinds, and hooks for other occasions.
+    pub skipped: Vec<Value>,
     /// The workloads of these objects and of those that steps apply.
     pub workloads: Vec<InstalledWorkload>,
     /// The ports of the workloads with the role `webhook`.
@@ -105,6 +113,10 @@ impl Manifests {
     }
 
     pub(crate) fn complete(&self, objects: impl Iterator<Item = Value>) -> Vec<Value> {
+        self.with_namespaces(objects.filter(manifest::is_installed))
+    }
+
+    fn with_namespaces(&self, objects: impl Iterator<Item = Value>) -> Vec<Value> {
         let complete = |mut object: Value| {
             let is_namespaced = self.resource_of(&object)?.is_namespaced;
             let metadata = object["metadata"].as_object_mut()?;
@@ -117,10 +129,8 @@ impl Manifests {
             }
             Some(object)
         };
-        let mut all: Vec<_> = objects
-            .filter(|it| manifest::is_installed(it) && !is_made_by_cluster(it))
-            .filter_map(complete)
-            .collect();
+        let mut all: Vec<_> =
+            objects.filter(|it| !is_made_by_cluster(it)).filter_map(complete).collect();
         all.sort_by_key(manifest::rank);
         all
     }

@@ -46,6 +46,11 @@ pub fn main_container<'v>(pod: &'v Value, workload: &str) -> &'v Value {
     main.or_else(|| all().next()).unwrap_or(&Value::Null)
 }
 
+/// Returns the annotation of a pod template with the keys that `configure` has given to a service, as JSON.
+pub fn settings_annotation(service: &str) -> String {
+    format!("settings.anatomy.dev/{service}")
+}
+
 /// Returns a container's image without its tag and digest.
 pub fn repository(container: &Value) -> &str {
     let image = text(container, "/image").split('@').next().unwrap_or_default();
@@ -57,6 +62,7 @@ impl InstalledWorkload {
     /// the first act.
     pub fn among(objects: &[Value], installed: usize) -> Vec<Self> {
         let (mut all, services) = (Vec::new(), Services::of(objects));
+        let first_services = Services::of(&objects[..installed]);
         let (mut seen, mut taken) = (BTreeSet::new(), BTreeSet::new());
         for (n, object) in objects.iter().enumerate() {
             let kind = text(object, "/kind");
@@ -75,7 +81,9 @@ impl InstalledWorkload {
             let mut names = names.into_iter().map(|it| it.replace('.', "-"));
             let service = names.find(|it| taken.insert(it.clone()));
             let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1) as u32;
-            let route = services.route(object);
+            // A Service that a step adds later must not take the place of the one that callers use.
+            let route =
+                first_services.route(object).filter(|_| n < installed).or(services.route(object));
             all.push(InstalledWorkload {
                 assumed_ports: ports::undeclared(object, route)
                     .into_iter()

@@ -189,6 +189,7 @@ event_kinds! {
     KUBELET_THROTTLED        "kubelet.throttled"           Series     Nodes        Bad .link();
     KUBELET_CAUGHT_UP        "kubelet.caught-up"           Series     Nodes        Good;
     DRAIN_BLOCKED            "drain.blocked"               Always     Operators    Neutral;
+    OBJECT_REJECTED          "object.rejected"             Always     Operators    Bad;
     RULE_STOPPED             "rule.stopped"                Always     Operators    Neutral;
     RULE_ENDED               "rule.ended"                  Always     Operators    Good;
     STEP_NO_EFFECT           "step.no-effect"              Always     Operators    Neutral;

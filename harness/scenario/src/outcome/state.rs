@@ -134,7 +134,7 @@ state_kinds! {
     ApiLost             "service.api-lost"     Harm     "{} stops serving";
     NoService           "no-service"           Harm     "{} has no Service";
     NoEndpoints         "no-endpoints"         Harm     "the {} Service has no endpoints";
-    ClosedPort          "closed-port"          Harm     "the {} Service targets a closed port";
+    ClosedPort          "closed-port"          Harm     "calls to {} go to a closed port";
     PolicyDrops         "network-policy"       Harm     "a NetworkPolicy drops the packets to {}";
     StaleEndpoints      "stale-endpoints"      Harm     "the {} Endpoints still list deleted pods";
     StaleRoutes         "stale-routes"         Harm     "requests still go to {} pods that have stopped";

@@ -25,6 +25,12 @@ pub trait Schema: Default {
         None
     }
 
+    /// Returns whether the value of a key is a service name, or a list of them.
+    fn names_services(key: &str) -> bool {
+        Self::KEYS.contains(&key)
+            && Self::allowed(key).is_none_or(|allowed| allowed.range == SERVICE_NAME)
+    }
+
     /// Sets one key.
     ///
     /// # Errors
@@ -117,6 +123,8 @@ impl fmt::Display for Allowed {
     }
 }
 
+const SERVICE_NAME: &str = "a service name";
+
 type Parsed<T> = Result<T, Allowed>;
 
 pub(super) const ZERO: Duration = Duration::ZERO;
@@ -170,11 +178,11 @@ pub(super) fn switch(text: &str) -> Parsed<bool> {
 
 pub(super) fn name(text: &str) -> Parsed<String> {
     let is_name = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    is_name.then(|| text.to_owned()).ok_or_else(|| Allowed::new("a service name"))
+    is_name.then(|| text.to_owned()).ok_or_else(|| Allowed::new(SERVICE_NAME))
 }
 
 /// Parses a list of services, as an array of TOML or with commas.
-pub(super) fn names(text: &str) -> Parsed<Vec<String>> {
+pub(crate) fn names(text: &str) -> Parsed<Vec<String>> {
     let all = text.split(['[', ']', '"', ',', ' ']).filter(|name| !name.is_empty());
     let all: Vec<String> = all.filter(|_| text != "none").map(str::to_owned).collect();
     (all.len() <= 100).then_some(all).ok_or_else(|| Allowed::new("a list of at most 100 services"))

@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use crate::{Action, ChangeAction, Scenario};
 use keys::{
-    DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, name, names, one_of, optional,
-    schema, size, size_within, switch, time,
+    DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, name, one_of, optional, schema, size,
+    size_within, switch, time,
 };
 
+pub(crate) use keys::names;
 pub use keys::{Keys, Schema, describe_size};
 pub use profile::{ApiRequest, Connection, Profile, Role};
 pub use route_stream::RouteStream;

@@ -163,6 +163,10 @@ fn action(kind: ActionKind, args: &Arguments) -> Result<Action, Problem> {
         }
 
         Kind::Apply => Action::Object(ObjectAction::Apply(args.manifest()?)),
+        Kind::Release if !args.inventory.manifests.is_given => {
+            return Err(problem(step.action.span(), "`release` needs the `manifests` key"));
+        }
+        Kind::Release => Action::Object(ObjectAction::Release(args.manifest()?)),
         Kind::Patch => Action::Object(args.patch()?),
         Kind::Delete => Action::Object(args.deletion()?),
 
@@ -248,7 +252,10 @@ mod tests {
                 checked: Default::default(),
             };
             // A manifest is read with its file.
-            let kinds = ActionKind::ALL.iter().copied().filter(|kind| *kind != ActionKind::Apply);
+            let kinds = ActionKind::ALL
+                .iter()
+                .copied()
+                .filter(|kind| ![ActionKind::Apply, ActionKind::Release].contains(kind));
             for kind in kinds.filter(|kind| kind.is_in(system)) {
                 let text = format!("act = 'a'\nat = '+0s'\nactor = 'b'\n{}", step(kind));
                 let written = toml::from_str(&text).expect("the keys of a step");

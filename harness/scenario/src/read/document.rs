@@ -17,8 +17,9 @@ use crate::settings::Settings;
 use crate::spelling::{keyword, quantity};
 
 /// The keys of text that keeps its letter case.
-const FREE_TEXT: [&str; 19] = [
+const FREE_TEXT: [&str; 20] = [
     "title",
+    "reason",
     "summary",
     "include",
     "doc",

@@ -33,11 +33,11 @@ tables! {
     pub struct File {
         /// The file format version. Default: 1. Newer formats are rejected.
         #[serde(rename = "format")]
-        _format: Option<u32>,
+        pub _format: Option<u32>,
         /// A scenario or fragment [to build on](outages/scenarios.md#include-variants-and-shared-parts): a built-in name
         /// such as `bank`, a path, or a list of them.
         #[serde(rename = "include")]
-        _include: Option<Value> => text_or_list(),
+        pub _include: Option<Value> => text_or_list(),
         /// [YAML files](outages/manifests.md#the-key-manifests) to apply at startup.
         pub manifests: Option<Spanned<WrittenManifest>>,
         /// Whether braces in [manifests](outages/manifests.md#the-key-manifests) stay as they are,
@@ -45,8 +45,10 @@ tables! {
         #[serde(default)]
         pub literal_manifests: bool,
         /// The default `--budget` of `anatomy interactions`.
-        #[serde(rename = "pair-budget")]
-        _pair_budget: Option<u32>,
+        pub pair_budget: Option<u32>,
+        /// Regressions that [do not fail the pull-request check](outages/interactions.md#accept-a-regression).
+        #[serde(default)]
+        pub accept: Vec<super::acceptances::Accept>,
         /// What is remarkable about the files of the manifests.
         #[serde(skip)]
         pub file_warnings: Vec<String>,

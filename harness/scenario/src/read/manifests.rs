@@ -15,10 +15,10 @@ use crate::action::object::describe_object;
 use crate::error::{Problem, not_among, problem};
 use crate::manifests::{
     ApiResource, ImageProgram, InstalledWorkload, Manifests, WebhookPort, has_foreign_address,
-    is_made_by_cluster,
+    is_made_by_cluster, text,
 };
 use crate::platform::{Platform, Role};
-use crate::{ObjectAction, Selection, SystemKind, placeholder};
+use crate::{ActionKind, ObjectAction, Selection, SystemKind, placeholder};
 
 const NO_SERVER: &str = "no [[image]] provides a binary for its server";
 
@@ -58,9 +58,19 @@ pub(super) fn read(
     let mut installed = own.map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?;
     let (mut applied, mut withdrawn) = (Vec::new(), Vec::new());
     for step in &file.step {
-        let list = if step.action.get_ref() == "apply" { &mut applied } else { &mut withdrawn };
-        list.extend(step.manifest.as_ref().map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?);
+        let mut objects =
+            step.manifest.as_ref().map_or(Ok(Vec::new()), |it| parse(it, &mut warnings))?;
+        match ActionKind::named(step.action.get_ref()) {
+            Some(ActionKind::Apply) => applied.extend(objects),
+            Some(ActionKind::Release) => {
+                // The step runs its other hooks itself.
+                objects.retain(|located| manifest::is_installed(&located.object));
+                applied.extend(objects);
+            }
+            _ => withdrawn.extend(objects),
+        }
     }
+    let written = Vec::from_iter(installed.iter().map(|located| located.object.clone()));
     let hooks = installed.iter().chain(&applied).filter(|it| !manifest::is_installed(&it.object));
     warnings.extend(
         hooks.map(|it| left_out(&it.object, "`helm install` does not run this type of hook")),
@@ -98,6 +108,14 @@ pub(super) fn read(
         manifests.webhooks = webhooks.flat_map(|it| WebhookPort::of(it, &all)).collect();
         for object in all.iter().filter(|it| manifests.has_simulated_webhooks(it)) {
             warnings.remove(&left_out(object, NO_SERVER));
+        }
+    }
+    for mut object in written {
+        if !manifest::is_installed(&object) || manifests.resource_of(&object).is_none() {
+            if text(&object, "/metadata/namespace").is_empty() {
+                object["metadata"]["namespace"] = manifests.namespace.as_str().into();
+            }
+            manifests.skipped.push(object);
         }
     }
     manifests.warnings = join_left_out(warnings);

@@ -6,6 +6,7 @@
 //! levels against each other, with one module for each kind of table. Each pass reports the first
 //! mistake with its line and the allowed values.
 
+mod acceptances;
 mod action;
 mod acts;
 mod arguments;
@@ -35,6 +36,7 @@ mod resolve;
 mod route_streams;
 mod rule;
 pub(crate) mod schema;
+pub(crate) mod service_keys;
 mod services;
 mod target;
 mod texts;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::file::File;
 use crate::describe_object;
 use crate::manifests::{Services, port_warnings, text};
-use crate::{Action, ObjectAction, Scenario, placeholder, suggest};
+use crate::{Scenario, placeholder, suggest};
 
 /// The kinds whose objects no controller of the cluster creates in the namespaces of manifests.
 const ONLY_APPLIED: [&str; 6] = [
@@ -21,17 +21,6 @@ const ONLY_APPLIED: [&str; 6] = [
     "HorizontalPodAutoscaler",
     "PodDisruptionBudget",
 ];
-
-/// Returns the installed objects, and behind them those that steps apply.
-fn all_objects(scenario: &Scenario) -> Vec<Value> {
-    let mut all = scenario.manifests.objects.clone();
-    for step in scenario.steps() {
-        if let Action::Object(ObjectAction::Apply(text)) = &step.action {
-            all.extend(scenario.manifests.objects_of(text));
-        }
-    }
-    all
-}
 
 /// Whether an object can exist: a manifest has it, or it belongs to a service without one.
 fn exists(scenario: &Scenario, objects: &[Value], kind: &str, name: &str) -> bool {
@@ -46,7 +35,7 @@ fn identity(object: &Value) -> [&str; 3] {
 
 /// Returns a sentence on each reference within the manifests that leads nowhere.
 pub(super) fn of_manifests(scenario: &Scenario) -> Vec<String> {
-    let (manifests, objects) = (&scenario.manifests, all_objects(scenario));
+    let (manifests, objects) = (&scenario.manifests, scenario.all_objects());
     let (services, mut seen) = (Services::of(&objects), BTreeSet::new());
     let is_workload = |it: &&Value| {
         manifests.is_given
@@ -97,7 +86,7 @@ pub(super) fn of_steps(file: &File, scenario: &Scenario) -> Vec<(Range<usize>, S
     if !manifests.is_given || !manifests.images.is_empty() {
         return Vec::new();
     }
-    let objects = all_objects(scenario);
+    let objects = scenario.all_objects();
     let missing = |written: &toml::Spanned<String>| {
         let (word, name) =
             written.get_ref().split_once('/').filter(|it| !placeholder::is_in(it.1))?;

@@ -98,7 +98,10 @@ fn scenario(name: &str, file: &File, source: String, hash: u64) -> Result<Scenar
             .collect(),
     ]
     .concat();
+    let accepted = file.accept.iter().map(|written| super::acceptances::read(written, &manifests));
     let scenario = Scenario {
+        accepted: accepted.collect::<Result<_, _>>()?,
+        pair_budget: file.pair_budget,
         name: name.to_owned(),
         found_by: name.to_owned(),
         title: file.title.clone(),

@@ -81,6 +81,7 @@ impl Source {
         let of_objects = object_warnings::of_manifests(scenario).into_iter();
         let of_objects = scenario.manifests.warnings.iter().cloned().chain(of_objects);
         let of_objects = of_objects.chain(scenario.manifests.data_warnings());
+        let of_objects = of_objects.chain(scenario.manifests.volume_warnings());
         let of_objects = of_objects.map(|why| escape::terminal(&format!("{}: {why}", self.file)));
         all.into_iter().map(describe).chain(of_objects).collect()
     }

@@ -7,7 +7,7 @@ use harness_scenario::{Calls, Journey, Scenario, describe_object};
 use mini_apiserver::rest_client::accessors::{items, text};
 use serde_json::Value;
 
-use crate::services::pods::real_pods::{RealPods, all_objects, has_program, rule_for, template_of};
+use crate::services::pods::real_pods::{RealPods, has_program, rule_for, template_of};
 
 /// Whether an object needs no server in the cluster, or that server has a program or the role `webhook`.
 pub(crate) fn has_server(manifests: &Manifests, object: &Value) -> bool {
@@ -34,7 +34,7 @@ pub fn idle_parts(scenario: &Scenario) -> BTreeSet<String> {
     if manifests.images.is_empty() {
         return all;
     }
-    let (real, objects) = (RealPods::of(scenario), all_objects(scenario));
+    let (real, objects) = (RealPods::of(scenario), scenario.all_objects());
     let calls = Calls::of(scenario, &scenario.defaults());
     let is_proxied = |journey: &Journey| {
         calls.hops(&journey.name).iter().any(|it| real.services.contains(&it.to))

@@ -64,7 +64,7 @@ pub fn unused_images(scenario: &Scenario) -> Vec<&str> {
         let (image, manifests) = (Selector((*name).to_owned()), &scenario.manifests);
         manifests.objects.iter().any(|it| mentions(it, &image))
             || scenario.steps().any(|step| match &step.action {
-                Action::Object(ObjectAction::Apply(text)) => {
+                Action::Object(ObjectAction::Apply(text) | ObjectAction::Release(text)) => {
                     mentions(&manifests.objects_of(text).into(), &image)
                 }
                 Action::Object(patch) => patch.may_write("image"),

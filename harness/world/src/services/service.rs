@@ -311,7 +311,9 @@ impl Pod {
         let from = tokio::time::Instant::now();
         trace.heads_for(Some(env), FailurePlace::Proxy, next);
         let (routes, within) = (self.container.routes.as_ref(), self.container.profile.timeout);
-        let port = routes.map_or(ServicePort::Http(0), |it| it.port_of(&request.journey, next));
+        let port = routes.map_or(ServicePort::Http(0), |routes| {
+            routes.called_port(&self.container.called_ports, &request.journey, next)
+        });
         let channels = self.channels.as_ref();
         let connected = channels.and_then(|it| it.pick(next));
         let routed = match self.container.route(next, port, self.config.proxy, selection) {

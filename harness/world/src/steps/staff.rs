@@ -10,6 +10,7 @@ mod maintenance;
 mod objects;
 mod observe;
 mod pods;
+mod release;
 mod restart_mesh;
 mod workloads;
 

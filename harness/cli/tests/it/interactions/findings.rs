@@ -82,7 +82,7 @@ fn order_of_objects_does_not_change_a_search() {
 #[test]
 #[ignore = "slow"]
 fn fixes_apply_in_an_overlay_and_the_check_measures_what_they_promise() {
-    let shop = Application::new(&recreated("api"), &["api"]);
+    let shop = Application::new(&recreated("api"), &["prod-api"]);
     let folder = &shop.folder;
     std::fs::create_dir(folder.path("base")).expect("a directory");
     folder.write("base/api.yaml", &folder.read("shop.yaml"));
@@ -98,9 +98,11 @@ fn fixes_apply_in_an_overlay_and_the_check_measures_what_they_promise() {
     assert_eq!(checked["rechecked"], found["combination"]["findings"]);
 }
 
-/// Renders `base` with a namespace and these components into `shop.yaml`.
+/// Renders `base` with a namespace, a name prefix and these components into `shop.yaml`.
 fn render_overlay(shop: &Application, components: &str) {
-    let overlay = format!("namespace: shop\nresources: [base]\ncomponents: [{components}]\n");
+    let overlay = format!(
+        "namespace: shop\nnamePrefix: prod-\nresources: [base]\ncomponents: [{components}]\n"
+    );
     shop.folder.write("kustomization.yaml", &overlay);
     let mut kubectl = Command::new("kubectl");
     let output =

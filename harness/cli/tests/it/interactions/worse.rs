@@ -10,14 +10,14 @@ const CHECK: &str =
     "interactions shop.toml --fail-on worse --window 30s --confirm 1 --jobs 1 --json=result";
 
 /// Compares an application with `before.yaml`, and returns the output and the result.
-fn compare(application: &Application, options: &str, status: i32) -> (String, Value) {
+pub fn compare(application: &Application, options: &str, status: i32) -> (String, Value) {
     let line = format!("{CHECK} --against before.yaml {options}");
     let page = application.folder.output(line.trim_end(), status);
     (page, parse(&application.folder.read("result")))
 }
 
 /// Returns an application whose manifests are also the earlier ones.
-fn application(objects: &[Value], path: &[&str]) -> Application {
+pub fn application(objects: &[Value], path: &[&str]) -> Application {
     let application = Application::new(objects, path);
     application.folder.write("before.yaml", &application.folder.read("shop.yaml"));
     application
@@ -52,7 +52,7 @@ fn fewer_replicas_fail_with_the_field_in_every_report() {
     assert_eq!(result["workloads"][0]["shares_node"], false);
     assert_eq!(result["workloads"][1]["verdict"], "unreached");
     let junit = shop.folder.read("junit.xml");
-    assert!(junit.contains(r#"tests="3" skipped="1" failures="1" errors="0""#), "{junit}");
+    assert!(junit.contains(r#"tests="4" skipped="2" failures="1" errors="0""#), "{junit}");
     let markdown = shop.folder.read("comment.md");
     assert!(
         markdown.contains(r"| batch | \- | \- | \- | \- | unchecked: not called |"),
@@ -142,6 +142,7 @@ fn operations_that_no_longer_finish_fail_with_their_reasons() {
         "{page}"
     );
     assert!(page.contains("poddisruptionbudget/web: added"), "{page}");
+    assert_eq!(page.matches("to accept").count(), 2, "{page}");
 }
 
 #[test]

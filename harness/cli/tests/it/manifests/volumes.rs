@@ -108,6 +108,7 @@ fn static_volume_is_exclusive_only_if_it_is_a_disk() {
     for (source, is_disk) in [
         ("csi: {driver: disks, volumeHandle: a}", true),
         ("csi: {driver: files, volumeHandle: a}", false),
+        ("csi: {driver: efs.csi.aws.com, volumeHandle: a}", false),
         ("nfs: {server: a, path: /a}", false),
     ] {
         let manifest = format!(
@@ -118,6 +119,29 @@ fn static_volume_is_exclusive_only_if_it_is_a_disk() {
         let outcome = run("static-volume", &manifest, "+30s", &step("+0s", DEPLOY));
         assert_eq!(reports_multi_attach(&outcome), is_disk, "{source}");
         assert_eq!(state(&outcome, StateKind::PodsDeleted).is_none(), is_disk, "{source}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn placeholder_class_is_a_disk_with_a_warning_until_it_says_what_it_is() {
+    for (parameters, is_disk, is_assumed) in [
+        ("", true, true),
+        ("attachRequired: 'true'", true, false),
+        ("attachRequired: 'false'", false, false),
+    ] {
+        let manifest = format!(
+            "{}---\n{{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {{name: own}}, \
+             provisioner: mini-apiserver/simulated, parameters: {{{parameters}}}}}",
+            deployment().replace("{accessModes", "{storageClassName: own, accessModes")
+        );
+        let outcome = run("own-class", &manifest, "+30s", &step("+0s", DEPLOY));
+        assert_eq!(reports_multi_attach(&outcome), is_disk, "{parameters}");
+        let shop = Shop::with("own-class", "");
+        shop.write("shop.yaml", &manifest);
+        let warnings =
+            String::from_utf8_lossy(&anatomy(&["check", &shop.file]).stderr).into_owned();
+        assert_eq!(warnings.contains("Multi-Attach"), is_assumed, "{warnings}");
     }
 }
 
@@ -179,12 +203,12 @@ fn lost_node_keeps_the_volume_while_its_pod_is_terminating() {
 fn lost_node_releases_the_volume_when_it_returns_is_tainted_or_is_deleted() {
     let taint = "action = 'patch'\nobject = 'node/node-1'\n\
                  patch = 'spec: {taints: [{key: node.kubernetes.io/out-of-service, effect: NoExecute}]}'";
-    // The pod of a deleted Node is removed at once, and the forced detach follows after six minutes.
+    // For a deleted Node, the forced detach follows 40 s of quarantine and six minutes.
     for (manifest, action, length, expected) in [
         (deployment(), "action = 'power-on'\non = 'node-1'", "+3m", 120.0..150.0),
         (deployment(), taint, "+3m", 120.0..135.0),
         (stateful_set(), taint, "+3m", 120.0..135.0),
-        (deployment(), "action = 'delete'\nobject = 'node/node-1'", "+9m", 480.0..495.0),
+        (deployment(), "action = 'delete'\nobject = 'node/node-1'", "+10m", 520.0..535.0),
     ] {
         let steps = step("+0s", POWER_OFF) + &step("12:02", action);
         let seconds = recovery(&run("released-volume", &manifest, length, &steps));

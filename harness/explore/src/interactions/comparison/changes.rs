@@ -1,24 +1,26 @@
-//! Names the fields that differ between the two versions of a workload, and their files.
+//! Lists every change between the two versions, under the workloads that it applies to.
 //!
 //! The changes explain a verdict, and tell which workloads deserve more seeds. They never fail a check.
 
-use std::path::{Path, PathBuf};
+use harness_scenario::describe_object;
+use harness_scenario::lists::distinct;
+use harness_scenario::manifests::release::is_same_object;
+use harness_scenario::manifests::{InstalledWorkload, Manifests};
+use serde_json::Value;
 
-use apimachinery::items;
-use apimachinery::manifest::{self, Listing};
-use apimachinery::selector::Selector;
-use harness_scenario::manifests::Manifests;
-use harness_scenario::{Source, describe_object, read_text};
-use serde::Serialize;
-use serde_json::{Value, json};
-
+use super::coverage::Coverage;
+use super::diff::{Difference, differences};
+use super::locations::Files;
+use super::matching::Pair;
+use super::ownership::{applies, is_custom};
+use super::result::{Change, Comparison};
 use crate::interactions::fixes::Workload;
-use crate::interactions::objects::{Entries, identity, text};
+use crate::interactions::objects::text;
+use crate::interactions::stage::Stage;
 
 /// Fields that only name or label something.
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 9] = [
     "claimName",
-    "image",
     "labelSelector",
     "metadata",
     "name",
@@ -26,202 +28,145 @@ const NAMES: [&str; 12] = [
     "scaleTargetRef",
     "secretName",
     "selector",
-    "serviceAccount",
-    "serviceAccountName",
     "serviceName",
 ];
-/// The fields of a container that no simulated program reads. They can hold secrets.
-const PROGRAM_INPUTS: [&str; 4] = ["args", "command", "env", "envFrom"];
-/// The kinds that concern every workload in their namespace.
-const SHARED_KINDS: [&str; 3] = ["ResourceQuota", "LimitRange", "NetworkPolicy"];
+/// The kinds that find their workloads by selector or by name, and so can lose them without a change of their own.
+const SELECTING: [&str; 4] =
+    ["HorizontalPodAutoscaler", "NetworkPolicy", "PodDisruptionBudget", "Service"];
 
-/// A difference between the two versions of an object.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Change {
-    /// The object, such as `deployment/web`.
-    pub object: String,
-    /// The path of the field. Empty for the whole object.
-    pub field: String,
-    /// The difference, such as `3 → 1` or `removed`.
-    pub text: String,
-    /// The file with the current object, if it is known.
-    pub file: Option<PathBuf>,
-    /// The line of the field in that file, or of the nearest one around it.
-    pub line: Option<usize>,
+/// What is compared.
+pub(super) struct Sides<'s> {
+    pub earlier: &'s Manifests,
+    pub current: &'s Stage,
+    pub pairs: &'s [Pair<'s>],
+    pub files: &'s Files,
 }
 
-/// The manifest files of the current scenario.
-pub(super) struct Files(Vec<File>);
-
-struct File {
-    path: PathBuf,
-    text: String,
-    /// Its objects, each with the first line of its document.
-    objects: Vec<(usize, Value)>,
+/// The versions of an object. A missing one is null.
+#[derive(Clone, Copy)]
+struct Revision<'s> {
+    before: &'s Value,
+    after: &'s Value,
 }
 
-impl Files {
-    /// Leaves out a file that is YAML only once its factors are filled in. Its changes then have no location.
-    pub fn of(written: &Source) -> Self {
-        let entries = Entries::of(written);
-        let directory = Path::new(&written.file).parent().unwrap_or(Path::new(""));
-        let listings =
-            entries.paths.iter().flat_map(|path| Listing::of(&directory.join(path), true));
-        let files = listings.flat_map(|listing| listing.files).filter_map(|path| {
-            let text = read_text(&path).ok()?;
-            Some(File { objects: manifest::objects(&text).ok()?, path, text })
-        });
-        Files(files.collect())
-    }
-
-    fn change(&self, object: &Value, field: String, text: String) -> Change {
-        let mut change =
-            Change { object: describe_object(object), field, text, file: None, line: None };
-        for file in &self.0 {
-            if let Some((first, _)) =
-                file.objects.iter().rfind(|(_, own)| is_written_as(object, own))
-            {
-                change.file = Some(file.path.clone());
-                change.line = Some(manifest::line_of(&file.text, *first, &change.field));
+impl<'s> Sides<'s> {
+    /// Fills in the changes of a comparison that has one workload for each pair. `assumptions` are those that its runs
+    /// make about NetworkPolicies.
+    pub fn list_changes(&self, assumptions: &[String], comparison: &mut Comparison) {
+        let current = &*self.current.scenario.manifests;
+        let coverage = Coverage::new(self.current, assumptions);
+        comparison.other_changes.clear();
+        comparison.workloads.iter_mut().for_each(|workload| workload.changes.clear());
+        for revision in self.revisions() {
+            let changes = self.compare(revision, &coverage);
+            let mut is_owned = false;
+            for (pair, workload) in self.pairs.iter().zip(&mut comparison.workloads) {
+                let applied = concerns(self.earlier, revision.before, pair.before);
+                let applies = concerns(current, revision.after, pair.after);
+                if applied || applies {
+                    is_owned = true;
+                    workload.changes.extend(changes.iter().cloned());
+                }
+                let is_kept = !revision.before.is_null() && pair.before.and(pair.after).is_some();
+                if is_kept
+                    && applied != applies
+                    && SELECTING.contains(&text(&revision.after["kind"]))
+                {
+                    let text = if applies { "now applies" } else { "no longer applies" };
+                    workload.changes.push(self.of_object(revision.after, text));
+                }
+            }
+            if !is_owned {
+                comparison.other_changes.extend(changes);
             }
         }
+    }
+
+    /// Pairs the workloads and their Services as `pairs` does, and all other objects by their names.
+    fn revisions(&self) -> Vec<Revision<'s>> {
+        let current = &*self.current.scenario.manifests;
+        let mut old = latest(self.earlier);
+        let mut new = latest(current);
+        let mut matched = Vec::new();
+        let mut routes = Vec::new();
+        for pair in self.pairs {
+            let before = pair.before.and_then(|own| Workload::of(self.earlier, &own.service));
+            let after = pair.after.and_then(|own| Workload::of(current, &own.service));
+            let [before, after] =
+                [before, after].map(|own| own.map(|own| (own.object, own.route())).unzip());
+            matched.push(Revision {
+                before: before.0.unwrap_or(&Value::Null),
+                after: after.0.unwrap_or(&Value::Null),
+            });
+            routes.extend(before.1.flatten().zip(after.1.flatten()));
+        }
+        let namesakes = old.iter().filter_map(|before| {
+            Some((*before, *new.iter().find(|after| is_same_object(before, after))?))
+        });
+        for (before, after) in Vec::from_iter(namesakes.chain(routes)) {
+            if matched.iter().all(|known| known.before != before && known.after != after) {
+                matched.push(Revision { before, after });
+            }
+        }
+        old.retain(|object| matched.iter().all(|known| known.before != *object));
+        new.retain(|object| matched.iter().all(|known| known.after != *object));
+        matched.extend(new.into_iter().map(|after| Revision { before: &Value::Null, after }));
+        matched.extend(old.into_iter().map(|before| Revision { before, after: &Value::Null }));
+        matched
+    }
+
+    fn compare(
+        &self,
+        Revision { before, after }: Revision<'_>,
+        coverage: &Coverage<'_>,
+    ) -> Vec<Change> {
+        let object = if after.is_null() { before } else { after };
+        let is_known = !is_custom(&self.current.scenario.manifests, object);
+        let all = differences(before, after, &|field| coverage.untested(object, field));
+        let changes = all.into_iter().map(|Difference { field, untested }| {
+            let mut change = Change {
+                object: describe_object(object),
+                text: field.describe(is_known),
+                is_label: field.is_label(),
+                affects_operations: untested.is_none()
+                    && !field.keys.iter().any(|key| NAMES.contains(key)),
+                field: field.path,
+                untested,
+                file: None,
+                line: None,
+            };
+            self.files.locate(after, &mut change);
+            change
+        });
+        distinct(changes)
+    }
+
+    fn of_object(&self, object: &Value, text: &str) -> Change {
+        let mut change = Change {
+            object: describe_object(object),
+            text: text.to_owned(),
+            affects_operations: true,
+            ..Change::default()
+        };
+        self.files.locate(object, &mut change);
         change
     }
 }
 
-fn is_written_as(object: &Value, written: &Value) -> bool {
-    let namespace = text(&written["metadata"]["namespace"]);
-    written["kind"] == object["kind"]
-        && written["metadata"]["name"] == object["metadata"]["name"]
-        && (namespace.is_empty() || object["metadata"]["namespace"] == namespace)
-}
-
-/// Returns the changes to a workload and to the objects that apply to it.
-pub(super) fn between(
-    earlier: &Manifests,
-    earlier_service: &str,
-    current: &Manifests,
-    service: &str,
-    files: &Files,
-) -> Vec<Change> {
-    let before = Workload::of(earlier, earlier_service).expect("a matched workload");
-    let after = Workload::of(current, service).expect("a matched workload");
-    let mut changes = compare(before.object, after.object, files);
-    if before.object["kind"] != after.object["kind"] {
-        let text = describe(&before.object["kind"], &after.object["kind"]);
-        changes.insert(0, files.change(after.object, "kind".to_owned(), text));
+/// Returns the written objects. A later one overrides an earlier one of the same name.
+fn latest(manifests: &Manifests) -> Vec<&Value> {
+    let mut all = Vec::<&Value>::new();
+    for object in manifests.objects.iter().chain(&manifests.skipped) {
+        all.retain(|known| !is_same_object(known, object));
+        all.push(object);
     }
-    let mut old = related(&before);
-    let mut new = related(&after);
-    // Equal objects pair first, so that a renamed one is not compared with another of its kind.
-    new.retain(|object| {
-        let is_equal = |known: &&Value| {
-            known["kind"] == object["kind"] && compare(known, object, files).is_empty()
-        };
-        old.iter().position(is_equal).map(|n| old.remove(n)).is_none()
-    });
-    for object in new {
-        let namesake = old.iter().position(|known| identity(known) == identity(object));
-        match namesake.or(old.iter().position(|known| known["kind"] == object["kind"])) {
-            Some(n) => changes.extend(compare(old.remove(n), object, files)),
-            None => {
-                let text = if has(earlier, object) { "now applies" } else { "added" };
-                changes.push(files.change(object, String::new(), text.to_owned()));
-            }
-        }
-    }
-    for object in old {
-        let text = if has(current, object) { "no longer applies" } else { "removed" };
-        changes.push(files.change(object, String::new(), text.to_owned()));
-    }
-    changes
+    all
 }
 
-fn has(manifests: &Manifests, object: &Value) -> bool {
-    manifests.objects.iter().any(|known| identity(known) == identity(object))
-}
-
-/// Returns the other objects that apply to a workload.
-fn related<'m>(workload: &Workload<'m>) -> Vec<&'m Value> {
-    let mut objects = Vec::from_iter(workload.budgets().chain(workload.autoscaler()));
-    objects.extend(workload.route().filter(|service| {
-        let selector = json!({ "matchLabels": service["spec"]["selector"] });
-        Selector::of_labels(&selector).matches_labels(workload.labels())
-    }));
-    objects.extend(workload.neighbours("PersistentVolumeClaim").filter(|claim| {
-        let mut volumes = items(&workload.pod()["volumes"]);
-        volumes
-            .any(|volume| volume["persistentVolumeClaim"]["claimName"] == claim["metadata"]["name"])
-    }));
-    objects.extend(SHARED_KINDS.into_iter().flat_map(|kind| workload.neighbours(kind)));
-    objects
-}
-
-fn compare(before: &Value, after: &Value, files: &Files) -> Vec<Change> {
-    let mut differences = Vec::new();
-    collect("spec", &before["spec"], &after["spec"], &mut differences);
-    differences
-        .into_iter()
-        .map(|Difference { field, text }| files.change(after, field, text))
-        .collect()
-}
-
-struct Difference {
-    field: String,
-    text: String,
-}
-
-fn collect(field: &str, before: &Value, after: &Value, all: &mut Vec<Difference>) {
-    if before == after || is_unset(before) && is_unset(after) {
-        return;
-    }
-    if let (Value::Array(old), Value::Array(new)) = (before, after) {
-        let mut unmatched =
-            old.iter().filter(|item| !new.iter().any(|other| is_same_item(item, other)));
-        for (n, item) in new.iter().enumerate() {
-            let earlier =
-                old.iter().find(|other| is_same_item(item, other)).or_else(|| unmatched.next());
-            collect(&format!("{field}[{n}]"), earlier.unwrap_or(&Value::Null), item, all);
-        }
-        unmatched.for_each(|item| collect(&format!("{field}[]"), item, &Value::Null, all));
-        return;
-    }
-    let maps = [before, after].into_iter().filter_map(Value::as_object);
-    let keys = std::collections::BTreeSet::from_iter(maps.flat_map(|map| map.keys()));
-    // A block that is added or removed as a whole is one change.
-    if keys.is_empty() || keys.len() > 1 && (before.is_null() || after.is_null()) {
-        all.push(Difference { field: field.to_owned(), text: describe(before, after) });
-        return;
-    }
-    for key in keys {
-        let is_input = field.ends_with(']') && PROGRAM_INPUTS.contains(&key.as_str());
-        if !is_input && !NAMES.contains(&key.as_str()) {
-            collect(&format!("{field}.{key}"), &before[key], &after[key], all);
-        }
-    }
-}
-
-fn is_unset(value: &Value) -> bool {
-    value.is_null() || *value == json!({}) || *value == json!([])
-}
-
-fn is_same_item(one: &Value, other: &Value) -> bool {
-    one == other || one["name"].is_string() && one["name"] == other["name"]
-}
-
-fn describe(before: &Value, after: &Value) -> String {
-    match [before, after].map(scalar) {
-        [Some(before), Some(after)] => format!("{before} → {after}"),
-        _ if after.is_null() => "removed".to_owned(),
-        _ => "added".to_owned(),
-    }
-}
-
-fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::Null => Some("unset".to_owned()),
-        Value::String(text) => Some(text.clone()),
-        Value::Array(_) | Value::Object(_) => None,
-        _ => Some(value.to_string()),
-    }
+fn concerns(manifests: &Manifests, object: &Value, workload: Option<&InstalledWorkload>) -> bool {
+    let workload = workload
+        .and_then(|own| Workload::of(manifests, &own.service))
+        .filter(|_| !object.is_null());
+    workload
+        .is_some_and(|own| own.installed.is_defined_by(object) || applies(manifests, object, &own))
 }

@@ -8,10 +8,9 @@ use apimachinery::selector::Selector;
 use harness_scenario::ResolvedTarget;
 use harness_scenario::manifests::Manifests;
 use serde_json::{Value, json};
-use toml::Table;
 
 use crate::interactions::fixes::Workload;
-use crate::interactions::stage::{Stage, list};
+use crate::interactions::stage::Stage;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 /// Only the extra worker has this label, so an anti-affinity with this topology key restricts no other worker.
@@ -81,25 +80,17 @@ impl Layout {
             }
             last.push(object);
         }
-        let mut table = version.source_table();
+        let mut editor = version.editor();
         if self != Layout::Usual {
-            set_workers(&mut table, number);
+            editor.fix_number("workers", number);
             last.push(extra_node(manifests, &subject, &node));
         }
-        version.edited(table, [first, last].concat())
+        version.edited(editor, [first, last].concat())
     }
 }
 
 fn extra_worker(version: &Stage) -> u32 {
     version.settings.number("workers") as u32 + 1
-}
-
-fn set_workers(table: &mut Table, count: u32) {
-    let numbers = list(table, "number");
-    numbers.retain(|number| number["name"].as_str() != Some("workers"));
-    let mut workers = Table::from_iter([("name".to_owned(), "workers".into())]);
-    workers.extend(["default", "min", "max"].map(|key| (key.to_owned(), count.into())));
-    numbers.push(workers.into());
 }
 
 /// Returns the extra worker. It copies a Node of the manifests, if possible one that the subject selects.

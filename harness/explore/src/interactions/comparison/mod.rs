@@ -1,17 +1,25 @@
-//! Compares each workload with its earlier version, for `--fail-on worse`.
+//! Compares the manifests with their earlier version, for `--fail-on worse`.
 //!
 //! Both versions run in the current scenario with the same seeds, so only their manifests differ.
 //!
 //! * `matching` pairs the workloads, also after a rename, and `versions` installs both sides in one order.
-//! * `layout` places the pods so that neighbours do not count.
-//! * `experiments` runs the operations, and `growth` decides whether a loss has grown.
-//! * `changes` names the fields that differ.
+//! * `changes` finds the fields that differ, with `diff`, `ownership` and `locations`. `coverage` says which are tested.
+//! * `deployment` and `operation` define the experiments, and `layout` places their pods.
+//! * `experiments` runs them on a `bench` for each version, and `growth` decides whether a loss has grown.
 
+mod bench;
 mod changes;
+mod coverage;
+mod deployment;
+mod diff;
 mod experiments;
 mod growth;
 mod layout;
+mod locations;
 mod matching;
+mod operation;
+mod ownership;
+mod result;
 mod versions;
 
 #[cfg(test)]
@@ -19,77 +27,22 @@ mod tests;
 
 use harness_scenario::manifests::{InstalledWorkload, Manifests};
 use harness_scenario::{Calls, Source};
-use serde::Serialize;
 
 use super::call_graph::is_reached;
 use super::fixes::Workload;
 use super::runner::Open;
 use super::search::{Options, SearchError};
 use super::stage::Stage;
+use bench::Failure;
+use changes::Sides;
 use experiments::{Laboratory, Subject};
+use locations::Files;
 use matching::Pair;
+use versions::{Version, Versions};
 
-pub use changes::Change;
-pub use experiments::{Contrast, Measurement, Operation, WorstRun};
 pub(super) use growth::margin;
+pub use result::{Change, ComparedWorkload, Comparison, Contrast, Measurement, Verdict, WorstRun};
 pub(super) use versions::earlier_version;
-
-/// The result of a comparison. Losses are as in a search.
-#[derive(Clone, Debug, Serialize)]
-pub struct Comparison {
-    /// The scenario's name.
-    pub scenario: String,
-    /// The first seed of each experiment.
-    pub seed: u64,
-    /// Why the current manifests fail without any fault. No workload is compared then.
-    pub broken: Option<String>,
-    /// The workloads of both versions, the worse ones first.
-    pub workloads: Vec<ComparedWorkload>,
-    /// Data losses in the current manifests, which no experiment measures.
-    pub warnings: Vec<String>,
-}
-
-/// What a change did to a workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Verdict {
-    /// A loss has clearly grown, or an operation no longer finishes.
-    Worse,
-    /// No experiment is worse.
-    Ok,
-    /// No journey reaches it, so its losses are unknown.
-    Unreached,
-    /// One version has no running pod of it, or the current manifests are broken.
-    NotRunning,
-    /// It has no earlier version.
-    New,
-    /// It has no current version.
-    Removed,
-}
-
-/// A workload in both versions.
-#[derive(Clone, Debug, Serialize)]
-pub struct ComparedWorkload {
-    /// Its name in the scenario.
-    pub name: String,
-    /// Its earlier name, if that differs.
-    pub renamed_from: Option<String>,
-    /// The result.
-    pub verdict: Verdict,
-    /// Whether its pod could not be put on a worker of its own, so that neighbours may add to its losses.
-    pub shares_node: bool,
-    /// The experiments that ran.
-    pub experiments: Vec<Contrast>,
-    /// The differences between its manifests that can affect the experiments.
-    pub changes: Vec<Change>,
-}
-
-impl Comparison {
-    /// Returns the workloads with a verdict.
-    pub fn with(&self, verdict: Verdict) -> impl Iterator<Item = &ComparedWorkload> {
-        self.workloads.iter().filter(move |workload| workload.verdict == verdict)
-    }
-}
 
 /// Compares the manifests in `stage` and `options.against`. `written` is the scenario file of `stage`.
 ///
@@ -103,66 +56,98 @@ pub fn compare(
     open: Open<'_, '_>,
 ) -> Result<Comparison, SearchError> {
     let current = &stage.scenario.manifests;
-    let earlier = options.against.as_ref().map(|earlier| earlier.manifests(stage)).transpose()?;
-    let Some(earlier) = earlier.flatten().filter(|earlier| earlier.is_given && current.is_given)
-    else {
-        let why = "--fail-on worse compares manifests, so both versions must have some";
-        return Err(SearchError::Invalid(why.to_owned()));
-    };
-    if earlier.workloads.is_empty() {
-        let why = "--against: the earlier manifests have no workloads; did the command that renders them fail?";
-        return Err(SearchError::Invalid(why.to_owned()));
-    }
+    let earlier = earlier_manifests(stage, options)?;
     let pairs = matching::pairs(&earlier, stage);
     let versions = versions::both(stage, &earlier, &pairs).map_err(|why| {
         SearchError::Invalid(format!(
             "--against: the earlier manifests do not fit the scenario: {why}"
         ))
     })?;
-    let files = changes::Files::of(written);
-    let calls = Calls::of(&stage.scenario, &stage.settings);
-    let mut workloads = Vec::new();
-    let mut subjects = Vec::new();
-    for pair in &pairs {
-        let mut workload = ComparedWorkload::of(pair);
-        if let (Some(before), Some(after)) = (pair.before, pair.after) {
-            check_ports(&earlier, before, after)?;
-            workload.changes =
-                changes::between(&earlier, &before.service, current, &after.service, &files);
-            let is_changed = !workload.changes.is_empty();
-            let is_reached = is_reached(&stage.scenario, &calls, &after.service);
-            if !is_reached {
-                workload.verdict = Verdict::Unreached;
-            }
-            // Without traffic, an operation can still stop finishing.
-            if is_reached || is_changed {
-                let earlier_name =
-                    versions.earlier_names[&after.service].clone().expect("a matched workload");
-                subjects.push(Subject { name: after.service.clone(), earlier_name, is_changed });
-            }
-        }
-        workloads.push(workload);
+    for (before, after) in pairs.iter().filter_map(|pair| pair.before.zip(pair.after)) {
+        check_ports(&earlier, before, after)?;
     }
-
-    let result = Laboratory::new(versions, subjects.len(), options, open)
-        .and_then(|laboratory| laboratory.examine(&subjects, &mut workloads));
-    let broken = match result {
-        Ok(()) => None,
-        Err(SearchError::Failed(why)) => Some(why),
-        Err(error) => return Err(error),
+    let sides =
+        Sides { earlier: &earlier, current: stage, pairs: &pairs, files: &Files::of(written) };
+    let mut comparison = Comparison {
+        scenario: stage.scenario.name.clone(),
+        seed: stage.seed,
+        workloads: pairs.iter().map(ComparedWorkload::of).collect(),
+        warnings: current.data_warnings().chain(current.volume_warnings()).collect(),
+        ..Comparison::default()
     };
-    if broken.is_none() && workloads.iter().all(|workload| workload.verdict > Verdict::Ok) {
+    sides.list_changes(&[], &mut comparison);
+    match run_experiments(&sides, &versions, options, open, &mut comparison) {
+        Ok(()) => comparison.accept(&stage.scenario.accepted),
+        Err(Failure::Run(Version::Current, why)) => comparison.broken = Some(why),
+        Err(Failure::Run(Version::Earlier, why)) => return Err(SearchError::Unhealthy(why)),
+        Err(Failure::Invalid(why)) => return Err(SearchError::Invalid(why)),
+    }
+    let is_deploy_worse = comparison.deploy.as_ref().is_some_and(|deploy| deploy.is_worse);
+    for workload in &mut comparison.workloads {
+        workload.conclude(is_deploy_worse);
+    }
+    if !comparison.fails() && comparison.compared() == 0 {
         let why = "nothing was compared, because no journey reaches a workload that runs in both versions";
         return Err(SearchError::Invalid(why.to_owned()));
     }
-    workloads.sort_by_key(|workload| (workload.verdict, workload.name.clone()));
-    Ok(Comparison {
-        scenario: stage.scenario.name.clone(),
-        seed: stage.seed,
-        broken,
-        workloads,
-        warnings: current.data_warnings().collect(),
-    })
+    comparison.workloads.sort_by_key(|workload| (workload.verdict, workload.name.clone()));
+    Ok(comparison)
+}
+
+fn earlier_manifests(stage: &Stage, options: &Options) -> Result<Manifests, SearchError> {
+    let earlier = options.against.as_ref().map(|earlier| earlier.manifests(stage)).transpose()?;
+    let why = match earlier
+        .flatten()
+        .filter(|earlier| earlier.is_given && stage.scenario.manifests.is_given)
+    {
+        None => "--fail-on worse compares manifests, so both versions must have some",
+        Some(earlier) if earlier.workloads.is_empty() => {
+            "--against: the earlier manifests have no workloads; did the command that renders them fail?"
+        }
+        Some(earlier) => return Ok(earlier),
+    };
+    Err(SearchError::Invalid(why.to_owned()))
+}
+
+/// `comparison` has one workload for each pair, in their order.
+fn run_experiments(
+    sides: &Sides<'_>,
+    versions: &Versions,
+    options: &Options,
+    open: Open<'_, '_>,
+    comparison: &mut Comparison,
+) -> Result<(), Failure> {
+    let stage = sides.current;
+    let calls = Calls::of(&stage.scenario, &stage.settings);
+    let mut subjects = Vec::new();
+    for workload in comparison.workloads.iter_mut().filter(|own| own.verdict == Verdict::NotRunning)
+    {
+        let is_changed = workload.changes.iter().any(|change| change.affects_operations);
+        let is_reached = is_reached(&stage.scenario, &calls, &workload.name);
+        if !is_reached {
+            workload.verdict = Verdict::Unreached;
+        }
+        // Without traffic, an operation can still stop finishing.
+        if is_reached || is_changed {
+            let earlier_name =
+                versions.earlier_names[&workload.name].clone().expect("a matched workload");
+            subjects.push(Subject { name: workload.name.clone(), earlier_name, is_changed });
+        }
+    }
+    let laboratory = Laboratory::new(
+        versions,
+        experiments::estimate(&subjects, options.confirm),
+        options,
+        open,
+    )?;
+    sides.list_changes(&laboratory.assumptions, comparison);
+    if !comparison.changes().is_empty() {
+        let deployment = deployment::prepare(versions, sides.earlier, stage, sides.pairs);
+        comparison.deploy = Some(laboratory.deploy(deployment.map_err(Failure::Invalid)?)?);
+    }
+    laboratory.examine(&subjects, &mut comparison.workloads)?;
+    coverage::mark_uncompared(comparison);
+    Ok(())
 }
 
 /// A run assumes that a pod listens on the undeclared ports in its manifest, so it would pass a new wrong port.
@@ -198,8 +183,23 @@ impl ComparedWorkload {
                 _ => Verdict::NotRunning,
             },
             shares_node: false,
+            shares_node_because: None,
             experiments: Vec::new(),
             changes: Vec::new(),
+        }
+    }
+
+    fn conclude(&mut self, is_deploy_worse: bool) {
+        if self.experiments.iter().any(|contrast| contrast.is_worse) {
+            self.verdict = Verdict::Worse;
+        } else if self.experiments.iter().any(|contrast| contrast.accepted.is_some()) {
+            self.verdict = Verdict::Accepted;
+        } else if self.verdict == Verdict::Ok {
+            if self.changes.iter().any(|change| change.untested.is_some()) {
+                self.verdict = Verdict::Untested;
+            } else if is_deploy_worse && !self.changes.is_empty() {
+                self.verdict = Verdict::DeployWorse;
+            }
         }
     }
 }

@@ -44,14 +44,22 @@ fn stage(objects: &[Value], called: &[&str]) -> Stage {
     Stage::new(&source, &settings, 0, Timing { gap: 10, window: 30 }).expect("a stage")
 }
 
-fn changes(before: &Stage, after: &Stage, pair: &Pair<'_>) -> Vec<String> {
-    let [old, new] = [pair.before, pair.after].map(|own| &own.expect("both versions").service);
-    let files = changes::Files::of(&after.source);
-    let all =
-        changes::between(&before.scenario.manifests, old, &after.scenario.manifests, new, &files);
-    all.iter()
-        .map(|change| format!("{} {}: {}", change.object, change.field, change.text))
-        .collect()
+/// Returns changes with their workloads. A `?` marks an untested one.
+fn changes(before: &Stage, after: &Stage, is_wanted: fn(&Change) -> bool) -> Vec<String> {
+    let earlier = &before.scenario.manifests;
+    let pairs = matching::pairs(earlier, after);
+    let workloads = pairs.iter().map(ComparedWorkload::of).collect();
+    let mut comparison = Comparison { workloads, ..Comparison::default() };
+    let sides = Sides { earlier, current: after, pairs: &pairs, files: &Files::of(&after.source) };
+    sides.list_changes(&[], &mut comparison);
+    let owned = comparison.workloads.iter().filter(|own| own.verdict == Verdict::NotRunning);
+    let owned = owned.flat_map(|own| own.changes.iter().map(|change| (own.name.as_str(), change)));
+    let all = owned.chain(comparison.other_changes.iter().map(|change| ("other", change)));
+    let describe = |(owner, change): (&str, &Change)| {
+        let mark = if change.untested.is_some() { "?" } else { "" };
+        format!("{mark}{owner}: {} {}: {}", change.object, change.field, change.text)
+    };
+    all.filter(|(_, change)| is_wanted(change)).map(describe).collect()
 }
 
 /// Returns the replicas of each workload, in the order of installation.
@@ -90,9 +98,11 @@ fn harmless_changes_keep_the_pairs_and_their_order() {
 
         let pairs = matching::pairs(&before.scenario.manifests, &after);
         assert_eq!(pairs.len(), 4, "seed {seed}");
-        for pair in &pairs[..3] {
-            assert_eq!(changes(&before, &after, pair), [""; 0], "seed {seed}");
-        }
+        assert_eq!(
+            changes(&before, &after, |change| change.affects_operations),
+            [""; 0],
+            "seed {seed}"
+        );
         let versions =
             versions::both(&after, &before.scenario.manifests, &pairs).expect("versions");
         assert_eq!(replicas(&versions.before), [2, 3, 1], "seed {seed}");
@@ -202,15 +212,137 @@ fn changes_name_fields_and_objects_but_no_variables() {
         "spec": { "minAvailable": 1, "selector": {} },
     }));
     let after = stage(&objects, &["web"]);
-    let pairs = matching::pairs(&before.scenario.manifests, &after);
-    assert_eq!(
-        changes(&before, &after, &pairs[0]),
-        [
-            "deployment/web spec.replicas: 3 → 1",
-            "deployment/web spec.strategy.type: unset → Recreate",
-            "deployment/web spec.template.spec.containers[0].readinessProbe: removed",
-            "poddisruptionbudget/all : added",
-            "service/web : no longer applies",
-        ]
-    );
+    insta::assert_snapshot!(changes(&before, &after, |_| true).join("\n"), @r"
+    web: deployment/web spec.replicas: 3 → 1
+    web: deployment/web spec.strategy.type: unset → Recreate
+    ?web: deployment/web spec.template.spec.containers[0].args: changed
+    ?web: deployment/web spec.template.spec.containers[0].env[0]: KEY added
+    ?web: deployment/web spec.template.spec.containers[0].image: web:1 → web:2
+    web: deployment/web spec.template.spec.containers[0].readinessProbe: removed
+    web: service/web spec.selector.app: web → other
+    web: service/web : no longer applies
+    web: poddisruptionbudget/all : added
+    ");
+}
+
+#[test]
+fn every_changed_field_is_tested_or_marked() {
+    let mut objects = [workload("web", "web:1", 1), workload("api", "api:1", 1)].concat();
+    let container = "/spec/template/spec/containers/0";
+    objects[0].pointer_mut(container).expect("web")["envFrom"] =
+        json!([{ "configMapRef": { "name": "web" } }]);
+    objects[3]["spec"]["ports"] =
+        json!([{ "name": "http", "port": 80 }, { "name": "admin", "port": 81 }]);
+    let object = |version: &str, kind: &str, name: &str, key: &str, value: Value| json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name }, key: value });
+    let policy = |name, spec| object("networking.k8s.io/v1", "NetworkPolicy", name, "spec", spec);
+    objects.push(object(
+        "v1",
+        "ConfigMap",
+        "web",
+        "data",
+        json!({ "API": "api:80", "TOKEN": "old" }),
+    ));
+    objects.push(policy(
+        "open",
+        json!({ "podSelector": { "matchLabels": { "app": "api" } }, "ingress": [{}] }),
+    ));
+    let before = stage(&objects, &["web", "api"]);
+
+    objects[1]["spec"]["ports"][0]["port"] = json!(8080);
+    let api = objects[2].pointer_mut(container).expect("api");
+    api["resources"] = json!({ "limits": { "cpu": "1", "memory": "8Mi" } });
+    api["readinessProbe"] = json!({ "httpGet": { "path": "/up", "port": 80 } });
+    api["securityContext"] = json!({ "runAsUser": 7 });
+    objects[2]["spec"]["template"]["metadata"]["labels"]["sidecar.istio.io/inject"] = json!("true");
+    objects[3]["spec"]["ports"] =
+        json!([{ "name": "http", "port": 90 }, { "name": "admin", "port": 91 }]);
+    objects[4]["data"]["TOKEN"] = json!("secret");
+    objects[5]["spec"]["ingress"] = json!([]);
+    objects.push(policy(
+        "out",
+        json!({ "podSelector": { "matchLabels": { "app": "web" } }, "egress": [{}] }),
+    ));
+    objects.push(object("security.istio.io/v1", "AuthorizationPolicy", "all", "spec", json!({})));
+    objects.push(object(
+        "networking.istio.io/v1",
+        "DestinationRule",
+        "one",
+        "spec",
+        json!({ "host": "api.shop" }),
+    ));
+    objects.push(object("v1", "Secret", "unused", "stringData", json!({ "a": "secret" })));
+    let all = changes(&before, &stage(&objects, &["web", "api"]), |_| true);
+    insta::assert_snapshot!(all.join("\n"), @r"
+    ?api: deployment/api spec.template.metadata.labels.sidecar.istio.io/inject: unset → true
+    api: deployment/api spec.template.spec.containers[0].readinessProbe: added
+    ?api: deployment/api spec.template.spec.containers[0].readinessProbe.httpGet.path: unset → /up
+    api: deployment/api spec.template.spec.containers[0].resources: added
+    ?api: deployment/api spec.template.spec.containers[0].resources.limits.memory: unset → 8Mi
+    ?api: deployment/api spec.template.spec.containers[0].securityContext.runAsUser: unset → 7
+    api: service/api spec.ports[0].port: 80 → 90
+    ?api: service/api spec.ports[1].port: 81 → 91
+    api: networkpolicy/open spec.ingress[]: removed
+    ?api: authorizationpolicy/all : added
+    ?api: destinationrule/one : added
+    ?web: configmap/web data.TOKEN: changed
+    ?web: service/web spec.ports[0].port: 80 → 8080
+    web: networkpolicy/out : added
+    ?web: networkpolicy/out spec.egress[0]: added
+    ?web: authorizationpolicy/all : added
+    ?other: secret/unused : added
+    ");
+}
+
+#[test]
+fn label_is_not_tested_if_an_add_on_selects_by_it() {
+    let expression = json!({ "key": "version", "operator": "Exists" });
+    for (spec, is_tested) in [
+        (json!({ "subsets": [{ "name": "old", "labels": { "version": "v1" } }] }), false),
+        (json!({ "selector": { "matchLabels": { "version": "v2" } } }), false),
+        (json!({ "podSelector": { "matchExpressions": [expression] } }), false),
+        (json!({ "selector": { "matchLabels": { "app": "web", "version": "v3" } } }), true),
+    ] {
+        let [before, after] = ["v1", "v2"].map(|version| {
+            let mut objects = workload("web", "web:1", 1).to_vec();
+            objects[0]["spec"]["template"]["metadata"]["labels"]["version"] = json!(version);
+            objects.push(json!({
+                "apiVersion": "mesh.example/v1", "kind": "Rule", "metadata": { "name": "web" }, "spec": spec,
+            }));
+            stage(&objects, &["web"])
+        });
+        let untested = changes(&before, &after, |change| change.untested.is_some());
+        assert_eq!(untested.len(), usize::from(!is_tested), "{spec}: {untested:?}");
+    }
+}
+
+#[test]
+fn hook_is_tested_only_if_it_does_nothing_but_sleep() {
+    let exec = |command: &[&str]| json!({ "exec": { "command": command } });
+    let before = stage(&workload("web", "web:1", 1), &["web"]);
+    for (hook, is_tested) in [
+        (json!({ "sleep": { "seconds": 5 } }), true),
+        (exec(&["sleep", "5"]), true),
+        (exec(&["/bin/sh", "-c", "/bin/sleep 5s"]), true),
+        (exec(&["sh", "-c", "kill -9 1; sleep 5"]), false),
+        (exec(&["sh", "-c", "sleep $GRACE"]), false),
+        (exec(&["sleep", "2.5"]), false),
+        (json!({ "httpGet": { "path": "/sleep", "port": 80 } }), false),
+    ] {
+        let mut objects = workload("web", "web:1", 1);
+        objects[0]["spec"]["template"]["spec"]["containers"][0]["lifecycle"]["preStop"] =
+            hook.clone();
+        let untested =
+            changes(&before, &stage(&objects, &["web"]), |change| change.untested.is_some());
+        assert_eq!(untested.len(), usize::from(!is_tested), "{hook}: {untested:?}");
+    }
+}
+
+#[test]
+fn estimate_covers_every_seed_extension_and_layout() {
+    let subject =
+        |is_changed| Subject { name: String::new(), earlier_name: String::new(), is_changed };
+    let estimate = experiments::estimate(&[subject(true), subject(false)], 3);
+    // Two health checks, and both versions of: the deploy, and 3 + 2 × (2 + 3 + 1) executions per workload.
+    assert_eq!(estimate.most, 2 + 2 * 16 * (3 + 2 * 15));
+    assert_eq!(estimate.usual, 2 + 2 * (4 + 4 * 4 + 4));
 }

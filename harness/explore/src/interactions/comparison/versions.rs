@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use harness_scenario::Calls;
 use harness_scenario::manifests::{InstalledWorkload, Manifests};
 use serde_json::Value;
-use toml::Table;
 
 use super::matching::{self, Pair};
 use crate::interactions::call_graph::is_reached;
@@ -26,23 +25,36 @@ const PREREQUISITES: [&str; 7] = [
     "ServiceAccount",
     "StorageClass",
 ];
-/// The keys of a scenario whose values are service names.
-const NAME_KEYS: [&str; 8] = [
-    "service",
-    "path",
-    "calls",
-    "optional-calls",
-    "readiness-calls",
-    "liveness-calls",
-    "routes-from",
-    "routes-to",
-];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    Earlier,
+    Current,
+}
+
+impl Version {
+    pub fn name(self) -> &'static str {
+        match self {
+            Version::Earlier => "earlier",
+            Version::Current => "current",
+        }
+    }
+}
 
 pub(super) struct Versions {
     pub before: Stage,
     pub after: Stage,
     /// The service name in `before` for each one in `after`, or `None` if `before` lacks the workload.
     pub earlier_names: BTreeMap<String, Option<String>>,
+}
+
+impl Versions {
+    pub fn stage(&self, version: Version) -> &Stage {
+        match version {
+            Version::Earlier => &self.before,
+            Version::Current => &self.after,
+        }
+    }
 }
 
 /// Returns the current scenario with the earlier manifests.
@@ -93,12 +105,18 @@ pub(super) fn both(
     let new = Vec::from_iter(pairs.iter().filter_map(|pair| pair.after));
     let objects = in_order(&completed, &old);
     let earlier_names = earlier_names(pairs, &objects);
-    let mut table = stage.source_table();
-    Names { workloads: &earlier_names, earlier: &completed, current }
-        .translate_scenario(&mut table);
+    let mut editor = stage.editor();
+    editor.rename_services(current, &|name| match earlier_names.get(name) {
+        Some(earlier) => earlier.clone(),
+        // The earlier manifests can lack a sidecar.
+        None => {
+            let is_installed = current.hosts(name).any(|host| host.is_installed);
+            (!is_installed || completed.has_service(name)).then(|| name.to_owned())
+        }
+    });
     Ok(Versions {
-        before: stage.edited(table, objects)?,
-        after: stage.edited(stage.source_table(), in_order(current, &new))?,
+        before: stage.edited(editor, objects)?,
+        after: stage.edited(stage.editor(), in_order(current, &new))?,
         earlier_names,
     })
 }
@@ -121,52 +139,4 @@ fn in_order(manifests: &Manifests, workloads: &[&InstalledWorkload]) -> Vec<Valu
     let mut objects = objects::sorted(manifests);
     objects.sort_by_cached_key(|object| workloads.iter().position(|own| own.is_defined_by(object)));
     objects
-}
-
-/// Translates the current names of services to the earlier ones.
-struct Names<'n> {
-    workloads: &'n BTreeMap<String, Option<String>>,
-    earlier: &'n Manifests,
-    current: &'n Manifests,
-}
-
-impl Names<'_> {
-    /// Returns `None` for a workload or sidecar that the earlier manifests lack.
-    fn earlier(&self, name: &str) -> Option<String> {
-        if let Some(earlier) = self.workloads.get(name) {
-            return earlier.clone();
-        }
-        let is_installed = self.current.hosts(name).any(|host| host.is_installed);
-        (!is_installed || self.earlier.has_service(name)).then(|| name.to_owned())
-    }
-
-    fn translate_scenario(&self, scenario: &mut Table) {
-        if let Some(toml::Value::Array(services)) = scenario.get_mut("service") {
-            services.retain_mut(|service| self.translate_name(&mut service["name"]));
-        }
-        scenario.iter_mut().for_each(|(_, value)| self.translate_keys(value));
-    }
-
-    /// Translates the values of [`NAME_KEYS`] in all tables below a value.
-    fn translate_keys(&self, value: &mut toml::Value) {
-        if let Some(tables) = value.as_array_mut() {
-            tables.iter_mut().for_each(|table| self.translate_keys(table));
-        }
-        for (key, inner) in value.as_table_mut().into_iter().flatten() {
-            match inner {
-                _ if !NAME_KEYS.contains(&key.as_str()) => self.translate_keys(inner),
-                toml::Value::Array(names) => names.retain_mut(|name| self.translate_name(name)),
-                _ => {
-                    self.translate_name(inner);
-                }
-            }
-        }
-    }
-
-    /// Returns whether the name exists in the earlier version.
-    fn translate_name(&self, name: &mut toml::Value) -> bool {
-        let Some(earlier) = name.as_str().and_then(|name| self.earlier(name)) else { return false };
-        *name = earlier.into();
-        true
-    }
 }

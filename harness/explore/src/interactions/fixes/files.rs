@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::edit::{self, Edit};
 use crate::interactions::candidates::hyphenate;
-use crate::interactions::objects::identity;
+use crate::interactions::objects::{identity, text};
 use crate::interactions::result::Interactions;
 use crate::interactions::stage::Stage;
 use crate::interactions::yaml;
@@ -115,13 +115,47 @@ fn drop_namespace(object: &mut Value) {
     }
 }
 
-/// Returns kustomize's selector for the object of a patch. An overlay sets its `namespace` after it has applied
-/// its components, so the selector has one only to tell two objects apart.
+/// Returns kustomize's selector for the object of a patch. An overlay sets its `namespace`, `namePrefix` and
+/// `nameSuffix` after it has applied its components. So the selector has a namespace only to tell two objects apart, and
+/// its name is a pattern.
 fn target(patch: &Value, objects: &[Value]) -> Value {
-    let mut target = json!({ "kind": patch["kind"], "name": patch["metadata"]["name"] });
+    let mut target = json!({ "kind": patch["kind"], "name": name_pattern(patch, objects) });
     let namesakes = objects.iter().filter(|object| kind_and_name(object) == kind_and_name(patch));
     if let Some(namespace) = patch["metadata"].get("namespace").filter(|_| namesakes.count() > 1) {
         target["namespace"] = namespace.clone();
     }
     target
+}
+
+/// Returns a pattern for the names that an object can have had before an overlay added words at either end.
+///
+/// `prod-web-api` gives `prod-web-api`, `web-api`, `api` and so on. Beside `prod-api`, it does not give `api`, because
+/// that object has this name under the prefix `prod-`, which both share.
+pub(super) fn name_pattern(patch: &Value, objects: &[Value]) -> String {
+    let name = text(&patch["metadata"]["name"]);
+    let others = objects.iter().filter(|object| object["kind"] == patch["kind"]);
+    let others =
+        others.map(|object| text(&object["metadata"]["name"])).filter(|other| *other != name);
+    let mut taken = Vec::new();
+    for (prefix, _, suffix) in splits(name) {
+        taken.extend(
+            others.clone().filter_map(|other| other.strip_prefix(prefix)?.strip_suffix(suffix)),
+        );
+    }
+    let stems =
+        splits(name).map(|(_, stem, _)| stem).filter(|stem| *stem == name || !taken.contains(stem));
+    match &Vec::from_iter(stems.map(|stem| stem.replace('.', r"\.")))[..] {
+        [only] => only.clone(),
+        several => format!("({})", several.join("|")),
+    }
+}
+
+/// Returns each way to read a name as a prefix, a stem and a suffix that meet at hyphens.
+fn splits(name: &str) -> impl Iterator<Item = (&str, &str, &str)> {
+    let hyphens = name.match_indices('-').map(|(index, _)| index);
+    let starts = [0].into_iter().chain(hyphens.clone().map(|index| index + 1));
+    starts.flat_map(move |start| {
+        let ends = [name.len()].into_iter().chain(hyphens.clone()).filter(move |end| *end > start);
+        ends.map(move |end| (&name[..start], &name[start..end], &name[end..]))
+    })
 }

@@ -187,3 +187,17 @@ fn patch_selects_a_namespace_only_to_tell_namesakes_apart() {
         );
     }
 }
+
+#[test]
+fn patch_selects_its_object_without_the_prefix_and_suffix_of_an_overlay() {
+    let object = |name: &str| json!({ "kind": "Deployment", "metadata": { "name": name } });
+    for (name, other, expected) in [
+        ("web", "api", "web"),
+        ("prod-web", "prod-api", "(prod-web|prod|web)"),
+        ("web-v2", "api-v2", "(web-v2|web|v2)"),
+        ("prod-web-api", "prod-api", "(prod-web-api|prod-web|web-api|web)"),
+        ("web-api", "api", "(web-api|web)"),
+    ] {
+        assert_eq!(files::name_pattern(&object(name), &[object(name), object(other)]), expected);
+    }
+}

@@ -34,7 +34,7 @@ type Item<'t> = Spanned<DeValue<'t>>;
 pub fn identity_key(list: &str) -> Option<&'static str> {
     match list {
         // A rule's name is its actor, which several rules can share.
-        "step" | "rule" | "client" | "constraint" | "cause" | "reference" => None,
+        "step" | "rule" | "client" | "constraint" | "cause" | "reference" | "accept" => None,
         "file" => Some("path"),
         _ => Some("name"),
     }

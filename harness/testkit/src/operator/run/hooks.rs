@@ -2,6 +2,7 @@
 //!
 //! Install hooks are created with the other objects, before a run can fork. Only one that fails runs in Helm's order.
 
+pub(super) use apimachinery::manifest::helm::{has_policy, runs_at, select};
 use apimachinery::{items, manifest};
 use mini_apiserver::rest_client::accessors::text;
 use serde_json::Value;
@@ -17,49 +18,15 @@ use crate::search::Violation;
 
 /// The check that an install hook fails.
 const INSTALL_HOOK: &str = "install-hook";
-const DELETE_POLICY: &str = "helm.sh/hook-delete-policy";
-
-fn annotation<'a>(hook: &'a Value, name: &str) -> Option<&'a str> {
-    hook["metadata"]["annotations"][name].as_str()
-}
-
-fn lists(list: &str, item: &str) -> bool {
-    list.split(',').any(|it| it.trim() == item)
-}
 
 /// Returns the objects that belong to a release, which its hooks do not.
 pub(super) fn exclude(objects: &[Value]) -> impl Iterator<Item = &Value> {
     objects.iter().filter(|object| manifest::hooks(object).is_none())
 }
 
-pub(super) fn runs_at(hook: &Value, phase: &str) -> bool {
-    manifest::hooks(hook).is_some_and(|phases| lists(phases, phase))
-}
-
 /// Returns whether Helm waits for a hook to finish.
 pub(super) fn is_task(hook: &Value) -> bool {
     matches!(text(hook, "/kind"), "Job" | "Pod") && workloads::pod_spec(hook).is_some()
-}
-
-pub(super) fn has_policy(hook: &Value, policy: &str) -> bool {
-    lists(annotation(hook, DELETE_POLICY).unwrap_or("before-hook-creation"), policy)
-}
-
-/// Returns the hooks of a phase in their order.
-pub(super) fn select(objects: &[Value], phase: &str) -> Vec<Value> {
-    let hooks = objects.iter().filter(|object| runs_at(object, phase));
-    let mut hooks = Vec::from_iter(hooks.cloned());
-    hooks.sort_by_cached_key(|it| {
-        let weight = annotation(it, "helm.sh/hook-weight").and_then(|it| it.parse::<i64>().ok());
-        (weight.unwrap_or(0), text(it, "/metadata/name").to_owned(), manifest::rank(it))
-    });
-    for (index, hook) in hooks.iter_mut().enumerate() {
-        if hook["metadata"]["name"].is_null() {
-            hook["metadata"]["name"] =
-                format!("{}{index}", text(hook, "/metadata/generateName")).into();
-        }
-    }
-    hooks
 }
 
 /// The hooks of a phase, such as `pre-upgrade`.

@@ -137,9 +137,8 @@ impl Operator {
 
     /// Returns the hooks that an upgrade runs.
     pub(crate) fn upgrade_hooks(&self) -> Vec<Value> {
-        let hooks = self.hooks.iter().filter(|hook| {
-            apimachinery::manifest::hooks(hook).is_some_and(|phases| phases.contains("-upgrade"))
-        });
+        let hooks =
+            self.hooks.iter().filter(|hook| apimachinery::manifest::helm::is_upgrade_hook(hook));
         hooks.cloned().collect()
     }
 

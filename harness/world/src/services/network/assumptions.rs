@@ -65,7 +65,9 @@ impl Verdict {
             Assumption::HostNetwork => {
                 "network plugins differ in whether selectors match hostNetwork pods"
             }
-            Assumption::Port => "it allows only some ports, and a simulated call names none",
+            Assumption::Port => {
+                "it allows only some ports, and the caller's manifest does not say which one it calls"
+            }
         };
         Some(format!("NetworkPolicy: the run assumes that a policy {verb} {traffic}: {why}"))
     }

@@ -14,6 +14,7 @@ use mini_apiserver::rest_client::informer::Store;
 use serde_json::Value;
 
 use super::assumptions::Verdict;
+use super::called_ports::PortReader;
 use super::endpoints::{Table, protocol};
 use super::pod_index::PodIndex;
 use super::policy::workload_labels;
@@ -24,7 +25,7 @@ use crate::base::topology::{Topology, port};
 use crate::services::pods::certificates;
 use crate::services::pods::mechanisms::Mechanisms;
 use crate::services::pods::occupants::Occupants;
-use crate::services::pods::real_pods::{RealPods, all_objects, rule_for};
+use crate::services::pods::real_pods::{RealPods, rule_for};
 
 /// How a service is called.
 pub(super) struct Entry {
@@ -34,6 +35,8 @@ pub(super) struct Entry {
     pub host_port: u16,
     /// The protocol of simulated calls: UDP for DNS and otherwise TCP, unless its initial Service has no such port.
     pub protocol: String,
+    /// Its initial Service, or null.
+    pub initial: Arc<Value>,
     pub has_ingress: bool,
     pub has_manifest: bool,
 }
@@ -53,7 +56,8 @@ pub(super) fn entries(scenario: &Scenario, objects: &[Value]) -> BTreeMap<String
             ports.map(protocol).min_by_key(|it| *it != usual).unwrap_or("TCP").to_owned();
         let has_ingress = ingresses.iter().any(|it| rule_for(scenario, it, name).is_some());
         let has_manifest = workload.is_some();
-        (name.to_owned(), Entry { key, host_port, protocol, has_ingress, has_manifest })
+        let initial = Arc::new(initial.get(&key).map_or(Value::Null, |service| (*service).clone()));
+        (name.to_owned(), Entry { key, host_port, protocol, initial, has_ingress, has_manifest })
     };
     scenario
         .services
@@ -67,6 +71,7 @@ pub(super) fn entries(scenario: &Scenario, objects: &[Value]) -> BTreeMap<String
 pub struct Directory {
     pub real: RealPods,
     pub occupants: Occupants,
+    pub called_ports: PortReader,
     /// Whether a pod runs a real program.
     pub(super) has_programs: bool,
     pub(super) services: BTreeMap<String, Entry>,
@@ -91,12 +96,14 @@ pub struct Directory {
 impl Directory {
     pub fn of(scenario: &Scenario, topology: &Topology, mechanisms: Mechanisms) -> Arc<Self> {
         let nodes = Vec::from_iter(topology.workers.iter().map(|it| it.host.ip));
-        let objects = all_objects(scenario);
+        let objects = scenario.all_objects();
+        let services = entries(scenario, &objects);
         Arc::new(Directory {
+            called_ports: PortReader::new(&scenario.manifests, &services),
             real: RealPods::of(scenario),
             occupants: Occupants::new(nodes.clone()),
             has_programs: !scenario.manifests.images.is_empty(),
-            services: entries(scenario, &objects),
+            services,
             workloads: workload_labels(&objects),
             ports: Lock::default(),
             nodes,

@@ -25,6 +25,18 @@ impl<'v> Port<'v> {
         Port { name: "", protocol: "TCP", number, is_http: false }
     }
 
+    /// Returns the ports of calls that go straight to a pod.
+    pub fn direct(numbers: &[u16], protocol: &'v str) -> Vec<Self> {
+        numbers
+            .iter()
+            .map(|number| Port { protocol, ..Port::tcp(Some((*number).into())) })
+            .collect()
+    }
+
+    pub fn is_among(&self, numbers: &[u16]) -> bool {
+        numbers.iter().any(|number| self.number == Some((*number).into()))
+    }
+
     /// Whether its name marks it as a port for metrics or health checks.
     pub fn is_monitoring(&self) -> bool {
         let words = ["metrics", "prometheus", "monitoring", "health", "healthz"];

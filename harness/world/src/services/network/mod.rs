@@ -1,6 +1,7 @@
 //! The network of a cluster without a mesh.
 //!
 //! * `directory`: what all workers know about the scenario's services
+//! * `called_ports`: the ports that a caller's settings name
 //! * `kube_proxy`: the watches that fill a worker's tables; `routes`: routes a call with those tables
 //! * `endpoints`: kube-proxy's rules for choosing endpoints
 //! * `policy`: NetworkPolicy rules; `pod_index`: finds the pod that has an address
@@ -10,6 +11,7 @@
 //! * `unmodelled`: warns about what the model ignores, in each of the `revisions` that steps write
 
 mod assumptions;
+pub mod called_ports;
 pub mod directory;
 mod endpoints;
 pub mod kube_proxy;

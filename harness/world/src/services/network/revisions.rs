@@ -4,6 +4,7 @@ use apimachinery::resource::Resource;
 use apimachinery::selector::Selector;
 use apimachinery::{manifest, patch, strategic};
 use harness_scenario::manifests::Manifests;
+use harness_scenario::manifests::release::outlives_release;
 use harness_scenario::{Action, ObjectAction, Scenario, Selection};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
@@ -23,6 +24,10 @@ pub fn revisions(scenario: &Scenario) -> Vec<Vec<Value>> {
                 if matches!(action, ObjectAction::Apply(_)) {
                     objects.extend(named);
                 }
+            }
+            ObjectAction::Release(text) => {
+                objects.retain(outlives_release);
+                objects.extend(manifests.release_of(text).objects);
             }
             ObjectAction::Delete(selection) => {
                 objects.retain(|it| !selects(manifests, selection, it));

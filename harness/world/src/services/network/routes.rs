@@ -13,7 +13,8 @@ use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::directory::Directory;
+use super::called_ports::CalledPorts;
+use super::directory::{Directory, Entry};
 use super::endpoints::{Backends, Port, Table, keep_usable, protocol};
 use super::kube_proxy::Tables;
 use super::policy::{End, Policies, any_port};
@@ -29,10 +30,13 @@ pub type Ports = Option<BTreeSet<u64>>;
 /// The reason for which a call reaches no pod, and its detail.
 pub type Unrouted = (FailureReason, FailureKind, String);
 
-/// The port of a Service that a call names. Only a pod with a real program tells its ports apart.
+/// The port of a Service that a call names.
 #[derive(Clone, Copy)]
-pub enum ServicePort {
+pub enum ServicePort<'p> {
+    /// The port of a journey. Only a pod with a real program tells it apart from the others.
     Http(u16),
+    /// One of the ports in the caller's settings. There is at least one.
+    Named(&'p [u16]),
     Dns,
 }
 
@@ -100,8 +104,26 @@ impl Routes {
     }
 
     /// Returns the port at which a journey calls a service.
-    pub fn port_of(&self, journey: &str, service: &str) -> ServicePort {
+    pub fn port_of(&self, journey: &str, service: &str) -> ServicePort<'static> {
         ServicePort::Http(self.directory.real.port(journey, service))
+    }
+
+    /// Returns the port at which a pod with these settings calls a service.
+    pub fn called_port<'p>(
+        &self,
+        known: &'p CalledPorts,
+        journey: &str,
+        service: &str,
+    ) -> ServicePort<'p> {
+        match known.get(service).filter(|_| !self.directory.real.services.contains(service)) {
+            Some(ports) => ServicePort::Named(ports),
+            None => self.port_of(journey, service),
+        }
+    }
+
+    /// Reads the settings of a pod that starts.
+    pub fn called_ports(&self, pod: &Value) -> CalledPorts {
+        self.directory.called_ports.read(pod)
     }
 
     /// Prepares the call of the pod that was picked for a service, if it runs a real program.
@@ -210,7 +232,18 @@ impl Routes {
             known.ok_or_else(|| no_route("it has no Service or no Endpoints"))?;
         let mut endpoints = backends.serving();
         let has_pod = !endpoints.is_empty();
-        let carries_call = |port: &Value| protocol(port) == entry.protocol;
+        let names = match port {
+            ServicePort::Named(numbers) if !backends.is_headless() => {
+                Some(self.port_names(service, entry, numbers)?)
+            }
+            _ => None,
+        };
+        let carries_call = |port: &Value| {
+            protocol(port) == entry.protocol
+                && names
+                    .as_ref()
+                    .is_none_or(|names| names.iter().any(|name| name == text(port, "/name")))
+        };
         endpoints.retain(|it| it.ports.is_empty() || it.ports.iter().any(carries_call));
         let has_port = !endpoints.is_empty();
         let is_local_only = self.is_local_only(service, from.is_none());
@@ -234,6 +267,12 @@ impl Routes {
             SocketAddr::new(endpoint.ip, self.port_at(service, endpoint.ip).ok_or_else(no_port)?);
         let mut ports =
             Vec::from_iter(endpoint.ports.iter().filter(|it| carries_call(it)).map(Port::of));
+        // Nothing translates the port of a headless Service.
+        if let ServicePort::Named(numbers) = port
+            && backends.is_headless()
+        {
+            ports = Port::direct(numbers, &entry.protocol);
+        }
         let mut closed = None;
         if self.real_pod(service, to.ip()).is_some() {
             ports = vec![self.target_port(service, port, endpoint.ports).ok_or_else(no_port)?];
@@ -274,6 +313,27 @@ impl Routes {
         }
     }
 
+    /// Returns the names of a Service's ports with these numbers, by which its endpoints list them.
+    fn port_names(
+        &self,
+        service: &str,
+        entry: &Entry,
+        numbers: &[u16],
+    ) -> Result<Vec<String>, Unrouted> {
+        // Workers watch Services only if a step can change one.
+        let object = self.service_object(service).unwrap_or(entry.initial.clone());
+        let ports = items(&object, "/spec/ports")
+            .iter()
+            .map(Port::of)
+            .filter(|port| port.is_among(numbers));
+        let names = Vec::from_iter(ports.map(|port| port.name.to_owned()));
+        if names.is_empty() {
+            let why = format!("its Service has no port {}", numbers[0]);
+            return Err((FailureReason::Refused, FailureKind::ClosedTargetPort, why));
+        }
+        Ok(names)
+    }
+
     /// Returns the endpoint's port for a Service port. If the Service lacks that number, its HTTP port or its first
     /// port takes the call.
     fn target_port<'v>(
@@ -284,6 +344,7 @@ impl Routes {
     ) -> Option<Port<'v>> {
         let wanted = match wanted {
             ServicePort::Http(number) => Port::tcp(Some(number.into())),
+            ServicePort::Named(numbers) => Port::tcp(Some(numbers[0].into())),
             ServicePort::Dns => Port::DNS,
         };
         if targets.is_empty() {

@@ -11,7 +11,7 @@ use mini_apiserver::rest_client::reflector::Delta;
 use serde_json::{Value, json};
 
 use self::Caller::{HostNetwork, Itself, Lookup, LookupWithoutServer, Program, User, Web};
-use self::Given::{Egress, Endpoints, HasIngress, Ingress, Policy, Ports, Service};
+use self::Given::{Calls, Egress, Endpoints, HasIngress, Ingress, Policy, Ports, Service};
 use super::directory::Directory;
 use super::endpoints::Table;
 use super::policy::NAMESPACE_NAME;
@@ -45,6 +45,8 @@ enum Given {
     /// A field of the Service's spec.
     Service(&'static str, &'static str),
     HasIngress,
+    /// The ports in web's address of api.
+    Calls(&'static [u16]),
     /// The rules of a policy for api.
     Ingress(&'static str),
     /// The rules of a policy for web.
@@ -125,6 +127,11 @@ const RULES: &[(&str, Caller, &[Given], &str)] = &[
     ("only the HTTP port", Web, &[TWO_PORTS, Ingress("[{ports: [{port: 8080}]}]")], "1"),
     ("only another port", Web, &[TWO_PORTS, Ingress("[{ports: [{port: 9090}]}]")], "1?"),
     ("only the metrics port", Web, &[Ports("[{name: http, port: 8080}, {name: http-metrics, port: 9090}]"), Ingress("[{ports: [{port: 9090}]}]")], "dropped?"),
+    ("the called port is allowed", Web, &[TWO_PORTS, Calls(&[9090]), Ingress("[{ports: [{port: 9090}]}]")], "1"),
+    ("the called port is blocked", Web, &[TWO_PORTS, Calls(&[8080]), Ingress("[{ports: [{port: 9090}]}]")], "dropped"),
+    ("one of two called ports", Web, &[TWO_PORTS, Calls(&[8080, 9090]), Ingress("[{ports: [{port: 9090}]}]")], "1?"),
+    ("the Service lacks the called port", Web, &[TWO_PORTS, Calls(&[80])], "rejected"),
+    ("headless passes the called port on", Web, &[HEADLESS, Calls(&[9090]), Ingress("[{ports: [{port: 9090}]}]")], "1"),
     // DNS
     ("DNS over UDP", Lookup, &[DNS_PORTS, Egress("[{ports: [{port: 53, protocol: UDP}]}]")], "1"),
     ("port 53 means TCP", Lookup, &[DNS_PORTS, Egress("[{ports: [{port: 53}]}]")], "dropped"),
@@ -175,6 +182,13 @@ fn template(app: &str, has_host_network: bool) -> Value {
     json!({ "metadata": { "labels": { "app": app } }, "spec": spec })
 }
 
+fn called_ports(given: &[Given]) -> &'static [u16] {
+    given
+        .iter()
+        .find_map(|given| if let Calls(ports) = given { Some(*ports) } else { None })
+        .unwrap_or_default()
+}
+
 fn scenario(caller: Caller, given: &[Given]) -> Scenario {
     let mut service = yaml("{selector: {app: api}, ports: [{port: 8080}]}");
     let mut objects = vec![object(
@@ -193,7 +207,7 @@ fn scenario(caller: Caller, given: &[Given]) -> Scenario {
             ));
         };
         match *given {
-            Endpoints(_) => {}
+            Endpoints(_) | Calls(_) => {}
             Ports(ports) => service["ports"] = yaml(ports),
             Service(field, value) => service[field] = value.into(),
             HasIngress => add(
@@ -219,7 +233,9 @@ fn scenario(caller: Caller, given: &[Given]) -> Scenario {
     }
     objects.push(object("v1", "Service", ["back", "api"], &service));
     for [namespace, app] in [["front", "web"], ["back", "api"]] {
-        let template = template(app, app == "web" && caller == HostNetwork);
+        let mut template = template(app, app == "web" && caller == HostNetwork);
+        let addresses = called_ports(given).iter().map(|port| format!("api.back:{port}"));
+        template["spec"]["containers"][0]["args"] = addresses.collect();
         let spec = json!({ "selector": { "matchLabels": { "app": app } }, "template": template });
         objects.push(object("apps/v1", "Deployment", [namespace, app], &spec));
     }
@@ -295,7 +311,11 @@ fn calls_follow_the_rules_of_kube_proxy_and_network_policies() {
     for &(rule, caller, given, expected) in RULES {
         let scenario = scenario(caller, given);
         let ((routes, from), mut rng) = (routes(&scenario, caller, given), Rng::from_key(0));
-        let port = if caller == Lookup { ServicePort::Dns } else { ServicePort::Http(80) };
+        let port = match called_ports(given) {
+            _ if caller == Lookup => ServicePort::Dns,
+            [] => ServicePort::Http(80),
+            ports => ServicePort::Named(ports),
+        };
         let call = |_| match caller {
             LookupWithoutServer if routes.reaches_cluster_dns(from) => "resolved".to_owned(),
             LookupWithoutServer => "dropped".to_owned(),

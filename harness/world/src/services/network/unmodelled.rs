@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness_scenario::manifests::RefutedGuess;
 use harness_scenario::platform::{Connection, Profile, Role, Schema};
 use harness_scenario::{Action, Calls, ChangeAction, Scenario, describe_object};
 use mini_apiserver::rest_client::accessors::{items, text};
@@ -39,6 +40,7 @@ pub(super) fn warnings(
     entries: &BTreeMap<String, Entry>,
     calls: &Calls,
     real: &RealPods,
+    refuted: &[RefutedGuess],
 ) -> BTreeSet<String> {
     let revisions = revisions(scenario);
     let hops =
@@ -46,7 +48,7 @@ pub(super) fn warnings(
     let mut all = BTreeSet::from_iter(traffic_objects(revisions.iter().flatten()));
     let mut previous: Option<Cluster> = None;
     for objects in &revisions {
-        let cluster = Cluster::new(scenario, entries, objects);
+        let cluster = Cluster::new(scenario, entries, objects, refuted);
         all.extend(entries.keys().filter_map(|it| blocked_api(scenario, &cluster, it)));
         all.extend(blocked_webhooks(scenario, &cluster));
         for hop in &hops {
@@ -56,7 +58,10 @@ pub(super) fn warnings(
             all.extend(hop.from.as_ref().and_then(|it| node_resolver(scenario, &cluster, it)));
             let Some(new) = cluster.service(&hop.to) else { continue };
             let old = previous.as_ref().and_then(|it| it.service(&hop.to)).unwrap_or(new);
-            all.extend(lost_port(old, new));
+            let named = cluster.called_ports(hop.from.as_deref(), &hop.to);
+            if named.is_none_or(|ports| ports.len() > 1) || real.services.contains(&hop.to) {
+                all.extend(lost_port(old, new));
+            }
             if hop.from.is_none() && !entries[&hop.to].has_ingress {
                 all.extend(lost_access(old, new));
             }
@@ -177,8 +182,8 @@ fn lost_port(old: &Value, new: &Value) -> Option<String> {
         items(old, "/spec/ports").iter().map(Port::of).filter(|it| !it.is_monitoring());
     let lost = former.find(|it| ports.iter().all(|port| Port::of(port).number != it.number))?;
     Some(format!(
-        "{}: a step removes port {}, which cuts off its clients in a real cluster; simulated callers switch to \
-         another port",
+        "{}: a step removes port {}, which cuts off its clients in a real cluster; a simulated caller whose \
+         manifest names no single port switches to another",
         describe_object(new),
         lost.number?
     ))

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use harness_scenario::manifests::{Addresses, RefutedGuess};
 use harness_scenario::platform::Role;
 use harness_scenario::{Calls, Scenario};
 use mini_apiserver::rest_client::accessors::{self, items, text};
@@ -14,7 +15,7 @@ use super::directory::{Entry, entries};
 use super::endpoints::Port;
 use super::policy::{End, NAMESPACE_NAME, Policies, any_port, declared_ports, workload_labels};
 use crate::base::wording::join_names;
-use crate::services::pods::real_pods::{RealPods, all_objects};
+use crate::services::pods::real_pods::RealPods;
 
 /// Returns a warning for each assumption that decides whether a journey's call gets through, and for
 /// what the network model ignores.
@@ -23,9 +24,10 @@ pub fn network_warnings(scenario: &Scenario) -> BTreeSet<String> {
     if !scenario.manifests.is_given {
         return warnings;
     }
-    let (objects, calls) = (all_objects(scenario), Calls::of(scenario, &scenario.defaults()));
+    let (objects, calls) = (scenario.all_objects(), Calls::of(scenario, &scenario.defaults()));
     let (entries, real) = (entries(scenario, &objects), RealPods::of(scenario));
-    warnings.extend(super::unmodelled::warnings(scenario, &entries, &calls, &real));
+    let refuted = scenario.manifests.refuted_guesses();
+    warnings.extend(super::unmodelled::warnings(scenario, &entries, &calls, &real, &refuted));
     let hops = scenario.workload.journeys.iter().flat_map(|it| calls.hops(&it.name));
     let hops = BTreeSet::from_iter(hops.map(|it| (it.from.as_deref(), it.to.as_str())));
     let dns = scenario.platform.with_role(Role::Dns).next();
@@ -36,10 +38,28 @@ pub fn network_warnings(scenario: &Scenario) -> BTreeSet<String> {
             format!("the Service {key} has no {usual} port; the run assumes that its clients use {protocol}")
         }));
     }
+    for (from, to) in &hops {
+        let Some(caller) = from.and_then(|from| scenario.manifests.workload(from)) else {
+            continue;
+        };
+        let Some(Entry { key, .. }) = entries.get(*to).filter(|_| !refuted.is_empty()) else {
+            continue;
+        };
+        let addresses = scenario.manifests.addresses(caller);
+        if let ([port, ..], []) =
+            (&addresses.ports(key, &[])[..], &addresses.ports(key, &refuted)[..])
+        {
+            warnings.insert(format!(
+                "the settings of {} suggest port {port} for {to}, which the Service {key} lacks; the run assumes \
+                 that it calls another port",
+                caller.service
+            ));
+        }
+    }
     let mut assumed: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
     // The cluster before the first step, and after the last.
     for count in BTreeSet::from([scenario.manifests.objects.len(), objects.len()]) {
-        let cluster = Cluster::new(scenario, &entries, &objects[..count]);
+        let cluster = Cluster::new(scenario, &entries, &objects[..count], &refuted);
         for &(from, to) in &hops {
             if let Some(verdict) = cluster.call(from, to) {
                 assumed.entry((verdict, "calls to")).or_default().insert(to.to_owned());
@@ -74,6 +94,8 @@ pub(super) struct Cluster<'s> {
     entries: &'s BTreeMap<String, Entry>,
     /// The last version of each object, by kind and key.
     objects: BTreeMap<(&'s str, String), &'s Value>,
+    all: &'s [Value],
+    refuted: &'s [RefutedGuess],
     pub policies: Policies,
     workloads: Arc<[Value]>,
 }
@@ -87,6 +109,7 @@ impl<'s> Cluster<'s> {
         scenario: &'s Scenario,
         entries: &'s BTreeMap<String, Entry>,
         all: &'s [Value],
+        refuted: &'s [RefutedGuess],
     ) -> Self {
         let objects =
             BTreeMap::from_iter(all.iter().map(|it| ((text(it, "/kind"), accessors::key(it)), it)));
@@ -94,7 +117,15 @@ impl<'s> Cluster<'s> {
             it["kind"] == "NetworkPolicy" && it["apiVersion"] == "networking.k8s.io/v1"
         });
         let policies = Policies::new(policies.map(|it| Arc::new((*it).clone())));
-        Cluster { scenario, entries, objects, policies, workloads: workload_labels(all) }
+        Cluster {
+            scenario,
+            entries,
+            objects,
+            all,
+            refuted,
+            policies,
+            workloads: workload_labels(all),
+        }
     }
 
     pub fn service(&self, service: &str) -> Option<&'s Value> {
@@ -125,7 +156,16 @@ impl<'s> Cluster<'s> {
         })
     }
 
+    /// Returns the ports that a caller's settings name for a service.
+    pub fn called_ports(&self, from: Option<&str>, to: &str) -> Option<Vec<u16>> {
+        let caller = self.scenario.manifests.workload(from?)?;
+        let addresses = Addresses::of(self.template(from?)?, &caller.namespace, self.all);
+        Some(addresses.ports(&self.entries.get(to)?.key, self.refuted))
+            .filter(|ports| !ports.is_empty())
+    }
+
     fn call(&self, from: Option<&str>, to: &str) -> Option<Verdict> {
+        let named = self.called_ports(from, to);
         let spec = &self.service(to)?["spec"];
         let (entry, to) = (self.entries.get(to)?, self.pod(to, 1, 2)?);
         let from = match from {
@@ -145,9 +185,12 @@ impl<'s> Cluster<'s> {
             };
             Some(Port { number, ..Port::of(port) }).filter(|it| it.protocol == entry.protocol)
         };
-        let ports = match items(spec, "/ports") {
-            [] => any_port(&to),
-            ports => ports.iter().filter_map(resolve).collect(),
+        let is_called =
+            |port: &&Value| named.as_ref().is_none_or(|named| Port::of(port).is_among(named));
+        let ports = match (&named, items(spec, "/ports")) {
+            (Some(named), _) if spec["clusterIP"] == "None" => Port::direct(named, &entry.protocol),
+            (_, []) => any_port(&to),
+            (_, ports) => ports.iter().filter(is_called).filter_map(resolve).collect(),
         };
         Some(self.policies.decide(&from, &to, &ports))
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use harness_env::Env;
 use harness_scenario::Scenario;
+use harness_scenario::manifests::volumes::{PROVISIONER, class_attaches, driver_attaches};
 use harness_scenario::outcome::event_kind::POD_MOUNT_FAILED;
 use harness_sim::World;
 use mini_apiserver::common::controller::events::{Recorder, Subject};
@@ -22,7 +23,6 @@ use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use super::real_pods::all_objects;
 use crate::base::api_endpoint::ApiEndpoint;
 use crate::base::topology::Topology;
 use crate::base::wording::info_with_detail;
@@ -34,6 +34,8 @@ const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// `ReconcilerLoopPeriod` and `ReconcilerMaxWaitForUnmountDuration`.
 const LOOP_PERIOD: Duration = Duration::from_millis(100);
 const UNMOUNT_WAIT_MAX: Duration = Duration::from_secs(6 * 60);
+/// `quarantineTime` in `pkg/controller/podgc`.
+const QUARANTINE: Duration = Duration::from_secs(40);
 /// The sources of a PersistentVolume that are disks, besides `csi`.
 const DISKS: [&str; 8] = [
     "awsElasticBlockStore",
@@ -51,8 +53,8 @@ pub struct Attachments {
     server: ApiEndpoint,
     /// The machine of the controller.
     machine: String,
-    /// The CSI drivers with `attachRequired: false`.
-    unattached_drivers: BTreeSet<String>,
+    /// The scenario's CSIDrivers and StorageClasses.
+    storage: Vec<Value>,
     started: Once,
     /// By the name of the PersistentVolume.
     volumes: watch::Sender<BTreeMap<String, Access>>,
@@ -80,14 +82,12 @@ struct Release {
 
 impl Attachments {
     pub fn new(topology: &Topology, scenario: &Scenario) -> Arc<Self> {
-        let mut drivers = all_objects(scenario);
-        drivers.retain(|object| {
-            object["kind"] == "CSIDriver" && object["spec"]["attachRequired"] == false
-        });
+        let mut storage = scenario.all_objects();
+        storage.retain(|object| object["kind"] == "CSIDriver" || object["kind"] == "StorageClass");
         Arc::new(Attachments {
             server: topology.api_endpoint(),
             machine: topology.office.name.clone(),
-            unattached_drivers: drivers.iter().map(accessors::name).map(str::to_owned).collect(),
+            storage,
             started: Once::new(),
             volumes: watch::Sender::default(),
         })
@@ -157,7 +157,7 @@ impl Attachments {
         loop {
             let mut deadline = None;
             self.volumes.send_modify(|volumes| {
-                controller.reconcile(volumes, &self.unattached_drivers);
+                controller.reconcile(volumes, &self.storage);
                 deadline = volumes.values().filter_map(Access::forced_detach).min();
             });
             sleep(LOOP_PERIOD).await;
@@ -183,14 +183,15 @@ impl Attachment {
     /// the Node is deleted.
     fn try_release(&mut self, node: &Value) -> bool {
         let report = &pod_status::condition(&node["status"], "Ready")["lastHeartbeatTime"];
-        let release = self
-            .release
-            .get_or_insert_with(|| Release { since: Instant::now(), last_report: report.clone() });
+        // Kubernetes keeps the pods of a deleted Node, and so their claim on the volume, for the quarantine.
+        let since = Instant::now() + if node.is_null() { QUARANTINE } else { Duration::ZERO };
+        let release =
+            self.release.get_or_insert_with(|| Release { since, last_report: report.clone() });
         // A kubelet lists its volumes in each status report, so the next report confirms the unmount.
         let is_unmounted =
             !self.is_mounted || (!report.is_null() && *report != release.last_report);
         is_unmounted
-            || (!accessors::is_ready(node) && release.since.elapsed() >= UNMOUNT_WAIT_MAX)
+            || (!accessors::is_ready(node) && Instant::now() >= release.since + UNMOUNT_WAIT_MAX)
             || items(node, "/spec/taints").iter().any(|taint| taint["key"] == OUT_OF_SERVICE)
     }
 }
@@ -207,11 +208,7 @@ struct Controller {
 
 impl Controller {
     /// Detaches volumes first, so that a pod on another node gets them in the same pass.
-    fn reconcile(
-        &mut self,
-        volumes: &mut BTreeMap<String, Access>,
-        unattached_drivers: &BTreeSet<String>,
-    ) {
+    fn reconcile(&mut self, volumes: &mut BTreeMap<String, Access>, storage: &[Value]) {
         let users = self.users();
         volumes.retain(|name, access| {
             let pods = users.get(name).map_or(&[][..], Vec::as_slice);
@@ -225,7 +222,7 @@ impl Controller {
         for (name, pods) in &users {
             let Some(volume) = self.volumes.get(name) else { continue };
             let access = volumes.entry(name.clone()).or_insert_with(|| {
-                if !is_exclusive(&volume, unattached_drivers) {
+                if !is_exclusive(&volume, storage) {
                     return Access::AllNodes;
                 }
                 let node = node_of(&pods[0]).to_owned();
@@ -295,12 +292,13 @@ fn allows_many_nodes(modes: &[Value]) -> bool {
     modes.iter().any(|mode| mode == "ReadWriteMany" || mode == "ReadOnlyMany")
 }
 
-/// Whether a PersistentVolume is a disk for one node. A provisioned volume stands for a cloud's disk.
-fn is_exclusive(volume: &Value, unattached_drivers: &BTreeSet<String>) -> bool {
+/// Whether a PersistentVolume is a disk for one node.
+fn is_exclusive(volume: &Value, storage: &[Value]) -> bool {
     let spec = &volume["spec"];
     let provisioner = &volume["metadata"]["annotations"]["pv.kubernetes.io/provisioned-by"];
-    let is_disk = provisioner == "mini-apiserver/simulated"
-        || spec["csi"]["driver"].as_str().is_some_and(|name| !unattached_drivers.contains(name))
+    let is_disk = provisioner == PROVISIONER
+        && class_attaches(storage, text(spec, "/storageClassName"))
+        || spec["csi"]["driver"].as_str().is_some_and(|name| driver_attaches(storage, name))
         || DISKS.iter().any(|source| spec[source].is_object());
     is_disk && !allows_many_nodes(items(spec, "/accessModes"))
 }

@@ -25,6 +25,7 @@ use crate::base::http::{Answer, IncomingRequest, serve_with_backlog};
 use crate::base::retry::wait;
 use crate::base::wording::info_with_detail;
 use crate::record::telemetry::{self, Load, PodRecord, Visit};
+use crate::services::network::called_ports::CalledPorts;
 use crate::services::network::routes::{Routes, ServicePort, Unrouted};
 use crate::services::network::streams::Subscription;
 
@@ -72,6 +73,7 @@ pub struct Spec {
     pub sidecars: Sidecars,
     /// The address of its pod, if its process has another.
     pub pod_ip: Option<IpAddr>,
+    pub called_ports: CalledPorts,
 }
 
 /// A running container.
@@ -86,6 +88,7 @@ pub struct Container {
     pub certificate: Option<Certificate>,
     pub sidecars: Sidecars,
     pub pod_ip: IpAddr,
+    pub called_ports: CalledPorts,
     /// Chooses among the pods of a service.
     choices: Lock<Rng>,
     cpu_time: Lock<Duration>,
@@ -143,8 +146,19 @@ pub async fn run<F>(
 where
     F: Future<Output = Result<(), String>>,
 {
-    let (tasks, Spec { service, profile, image, dns, cores, memory, routes, sidecars, pod_ip }) =
-        (env.tasks(), spec);
+    let tasks = env.tasks();
+    let Spec {
+        service,
+        profile,
+        image,
+        dns,
+        cores,
+        memory,
+        routes,
+        sidecars,
+        pod_ip,
+        called_ports,
+    } = spec;
     let threads = profile.cpu_limit.map_or(cores, |limit| limit.div_ceil(1000) as usize);
     let container = Arc::new(Container {
         api_answer: Lock::default(),
@@ -164,6 +178,7 @@ where
         certificate: Certificate::of(&profile),
         subscription: profile.route_stream().map(Subscription::new),
         sidecars,
+        called_ports,
         pod_ip: pod_ip.unwrap_or(env.ip()),
         env,
         service,

@@ -3,10 +3,10 @@
 //! Each mechanism adds API traffic, so it runs only if an object can use it. The decision depends on parsed objects
 //! and patches, never on the scenario's source text. A real program can create any object, so it enables them all.
 
+use harness_scenario::manifests::Addresses;
 use harness_scenario::{Action, ObjectAction, Rule, Scenario};
+use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
-
-use super::real_pods::all_objects;
 
 const STORAGE: &str = "ephemeral-storage";
 const TRAFFIC_POLICIES: [&str; 2] = ["internalTrafficPolicy", "externalTrafficPolicy"];
@@ -31,7 +31,7 @@ pub struct Mechanisms {
 
 impl Mechanisms {
     pub fn of(scenario: &Scenario) -> Self {
-        let objects = all_objects(scenario);
+        let objects = scenario.all_objects();
         let has_programs =
             !scenario.manifests.images.is_empty() || scenario.commands.all().next().is_some();
         let has_kind = |kind: &str| objects.iter().any(|it| it["kind"] == kind);
@@ -44,9 +44,14 @@ impl Mechanisms {
         let can_be_local = |field: &str| {
             is_patched(field) || objects.iter().any(|it| it["spec"][field] == "Local")
         };
+        let applied = &objects[scenario.manifests.objects.len()..];
         Mechanisms {
             network_policies: has_programs || has_kind("NetworkPolicy"),
-            services: has_programs || TRAFFIC_POLICIES.into_iter().any(can_be_local),
+            services: has_programs
+                || TRAFFIC_POLICIES.into_iter().any(can_be_local)
+                || (is_patched("ports")
+                    || applied.iter().any(|object| object["kind"] == "Service"))
+                    && names_ports(scenario, &objects),
             endpoint_slices: has_programs
                 || has_kind("EndpointSlice")
                 || is_patched("preStop")
@@ -62,6 +67,28 @@ impl Mechanisms {
                 || has_kind("HorizontalPodAutoscaler"),
         }
     }
+}
+
+/// Whether a pod's settings can name the port of a call.
+fn names_ports(scenario: &Scenario, objects: &[Value]) -> bool {
+    let routes =
+        Vec::from_iter(scenario.manifests.workloads.iter().filter_map(|own| own.route.as_ref()));
+    let can_change = scenario.steps().any(|step| match &step.action {
+        Action::Object(patch @ ObjectAction::Patch(..)) => {
+            ["env", "args", "command", "data"].iter().any(|field| patch.may_write(field))
+        }
+        _ => false,
+    });
+    // A step can replace a ConfigMap, so both of its versions count.
+    let versions = [&scenario.manifests.objects[..], objects];
+    can_change
+        || versions.iter().any(|all| {
+            all.iter().any(|object| {
+                let addresses =
+                    Addresses::of(&object["spec"]["template"], accessors::namespace(object), all);
+                routes.iter().any(|route| !addresses.ports(route, &[]).is_empty())
+            })
+        })
 }
 
 fn has_key(value: &Value, key: &str) -> bool {

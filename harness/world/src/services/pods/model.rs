@@ -11,7 +11,7 @@ use apimachinery::quantity;
 use harness_env::Lock;
 use harness_env::host::BoxFuture;
 use harness_scenario::Scenario;
-use harness_scenario::manifests::{main_container, open_ports};
+use harness_scenario::manifests::{main_container, open_ports, settings_annotation};
 use harness_scenario::outcome::event_kind::POD_PULL_FAILED;
 use harness_scenario::platform::{Keys, Profile, Schema};
 use harness_sim::World;
@@ -26,11 +26,6 @@ use super::real_pods::has_program;
 use super::{StartedPod, StartedPods};
 use crate::base::topology::Worker;
 use crate::services::simulated_images::{Images, KEEPALIVE, is_built_in};
-
-/// Returns the annotation of a pod template with the keys that `configure` has given to a service, as JSON.
-pub fn settings_annotation(service: &str) -> String {
-    format!("settings.anatomy.dev/{service}")
-}
 
 /// Returns the service of a container, and whether it is the one that serves.
 pub fn service_of(scenario: &Scenario, pod: &Value, container: &str) -> (String, bool) {
@@ -135,6 +130,8 @@ impl NodeModel {
         let mut spec =
             self.images.spec(&self.worker, &service, profile, text(&container, "/image"));
         spec.pod_ip = Some(ip);
+        spec.called_ports =
+            spec.routes.as_ref().map(|routes| routes.called_ports(&pod)).unwrap_or_default();
         let port = spec
             .routes
             .as_ref()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_containers::Selector;
 use harness_scenario::manifests::{Manifests, main_container, server_containers};
 use harness_scenario::platform::{Profile, Role, Schema};
-use harness_scenario::{Action, ChangeAction, Journey, ObjectAction, Scenario};
+use harness_scenario::{Action, ChangeAction, Journey, Scenario};
 use http::Method;
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::Value;
@@ -39,15 +39,6 @@ pub struct RealPods {
 /// Whether the image of a container has a program.
 pub fn has_program(manifests: &Manifests, container: &Value) -> bool {
     manifests.images.iter().any(|it| Selector(it.name.clone()).matches(text(container, "/image")))
-}
-
-/// Returns the installed objects, and behind them those that steps apply.
-pub fn all_objects(scenario: &Scenario) -> Vec<Value> {
-    let applied = scenario.steps().flat_map(|step| match &step.action {
-        Action::Object(ObjectAction::Apply(text)) => scenario.manifests.objects_of(text),
-        _ => Vec::new(),
-    });
-    scenario.manifests.objects.iter().cloned().chain(applied).collect()
 }
 
 /// Returns the first pod template of a service.
@@ -114,7 +105,7 @@ impl RealPods {
         if manifests.images.is_empty() {
             return real;
         }
-        let objects = all_objects(scenario);
+        let objects = scenario.all_objects();
         for workload in &manifests.workloads {
             let (service, template) =
                 (workload.service.clone(), template_of(manifests, &objects, &workload.service));

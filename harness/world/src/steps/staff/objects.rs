@@ -22,6 +22,8 @@ use crate::cluster::cloud::pods_on;
 use crate::programs::idle_parts::has_server;
 
 pub(super) const STRATEGIC: &str = "application/strategic-merge-patch+json";
+/// The status codes with which the apiserver refuses the content of a write.
+const REFUSALS: [u16; 4] = [400, 413, 415, 422];
 
 /// The result of a write: whether it changed its object, and the object afterwards.
 pub(super) type Written = (bool, Value);
@@ -39,6 +41,7 @@ impl ClusterStaff {
         let keyword = Action::Object(action.clone()).keyword();
         let verb = match action {
             ObjectAction::Apply(_) => "applies",
+            ObjectAction::Release(_) => "releases",
             ObjectAction::Patch(..) => "patches",
             ObjectAction::Delete(_) | ObjectAction::Withdraw(_) => "deletes",
         };
@@ -49,6 +52,7 @@ impl ClusterStaff {
             ObjectAction::Apply(text) => {
                 written = self.apply_all(&self.manifests().objects_of(text)).await?
             }
+            ObjectAction::Release(text) => return Box::pin(self.release(text)).await,
             ObjectAction::Patch(selection, patch) => {
                 let documents = manifest::documents(patch).map_err(|wrong| wrong.message)?;
                 let patch = documents
@@ -132,7 +136,7 @@ impl ClusterStaff {
         }
     }
 
-    async fn delete_all(&self, paths: Vec<String>) -> Result<Vec<Written>, String> {
+    pub(super) async fn delete_all(&self, paths: Vec<String>) -> Result<Vec<Written>, String> {
         let mut written = Vec::new();
         for path in paths {
             written.extend(self.delete(&path).await?.then_some((true, Value::Null)));
@@ -154,6 +158,17 @@ impl ClusterStaff {
         path: &str,
         media_type: &'static str,
         patch: &Value,
+    ) -> Result<Option<Written>, String> {
+        self.patch_unless(path, media_type, patch, &REFUSALS).await
+    }
+
+    /// As [`ClusterStaff::patch`], with the status codes that are not repeated.
+    async fn patch_unless(
+        &self,
+        path: &str,
+        media_type: &'static str,
+        patch: &Value,
+        refusals: &[u16],
     ) -> Result<Option<Written>, String> {
         let creates = media_type.contains("apply");
         // Only the first answer decides: a later one may show this step's own change.
@@ -183,8 +198,11 @@ impl ClusterStaff {
                     response = self.api.patch(&url, media_type, &plain).await;
                 }
             }
+            if let (Ok(object), Some(directory)) = (&response, &self.context.images.directory) {
+                directory.called_ports.note(object);
+            }
             match response {
-                Err(error) if matches!(error.code(), Some(400 | 413 | 415 | 422)) => {
+                Err(error) if error.code().is_some_and(|code| refusals.contains(&code)) => {
                     Ok(Err(error.message()))
                 }
                 other => other.map(|after| Ok(Some((*before != Some(content(&after)), after)))),
@@ -195,6 +213,15 @@ impl ClusterStaff {
 
     /// Applies objects on the server, and creates the namespaces that they need.
     pub(super) async fn apply_all(&self, objects: &[Value]) -> Result<Vec<Written>, String> {
+        self.apply_unless(objects, &REFUSALS).await
+    }
+
+    /// As [`ClusterStaff::apply_all`], with the status codes that are not repeated.
+    pub(super) async fn apply_unless(
+        &self,
+        objects: &[Value],
+        refusals: &[u16],
+    ) -> Result<Vec<Written>, String> {
         let (mut namespaces, mut written) = (BTreeSet::from([""]), Vec::new());
         for object in objects.iter().filter(|object| has_server(self.manifests(), object)) {
             let name = accessors::namespace(object);
@@ -208,8 +235,14 @@ impl ClusterStaff {
             {
                 webhooks.inject_ca(&mut applied);
             }
-            let result =
-                self.patch(&self.path_of(object), "application/apply-patch+yaml", &applied).await;
+            let result = self
+                .patch_unless(
+                    &self.path_of(object),
+                    "application/apply-patch+yaml",
+                    &applied,
+                    refusals,
+                )
+                .await;
             written.extend(result.map_err(|why| format!("{}: {why}", describe_object(object)))?);
         }
         Ok(written)

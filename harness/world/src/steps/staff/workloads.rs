@@ -1,7 +1,7 @@
 //! The actions on services whose workloads come from manifests, and the wait for a rollout.
 
 use apimachinery::selector::Selector;
-use harness_scenario::manifests::{InstalledWorkload, main_container};
+use harness_scenario::manifests::{InstalledWorkload, main_container, settings_annotation};
 use harness_scenario::platform::Keys;
 use harness_scenario::{Action, ChangeAction};
 use mini_apiserver::common::controller::claims;
@@ -15,7 +15,6 @@ use super::execute::{DEPLOY_MAX, POLL};
 use super::objects::{STRATEGIC, Written};
 use crate::base::retry::{RETRY_LIMIT, given_up, retry};
 use crate::services::pods::attachments::FAILED_ATTACH;
-use crate::services::pods::model::settings_annotation;
 
 impl ClusterStaff {
     /// Executes an action on a service of the manifests, and waits for its rollout.

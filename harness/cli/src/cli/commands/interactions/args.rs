@@ -66,8 +66,9 @@ pub struct InteractionsArgs {
     /// --json result. A search then labels each finding fixed, still failing or new
     #[arg(long, value_name = "FILE", required_if_eq("fail_on", "worse"))]
     pub against: Option<PathBuf>,
-    /// Exit with status 1 on `any` finding, or if a workload tolerates a rollout, a crash, a drain or a
-    /// node loss `worse` than before. `worse` runs no search, and needs --against
+    /// Exit with status 1 on `any` finding, or if a change of the manifests is `worse`: its deploy fails or loses
+    /// requests, or a workload tolerates a rollout, a crash, a drain or a node loss worse than before.
+    /// `worse` runs no search, and needs --against
     #[arg(long, value_name = "WHICH")]
     pub fail_on: Option<FailOn>,
     /// Write the findings or the comparison to this file as JUnit XML

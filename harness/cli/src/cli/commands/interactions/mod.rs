@@ -95,7 +95,7 @@ fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u
         let comparison = compare(&stage, &source, &options, &open).map_err(worse::error)?;
         let workloads = counted(comparison.workloads.len(), "workload");
         output::print_message(&analysis::rate(&workloads, progress.new_runs(), clock.seconds()));
-        return worse::publish(args, &options, comparison, clock.seconds());
+        return worse::publish(args, &options, &directory, comparison, clock.seconds());
     }
 
     let mut found = search(&stage, &select()?, &options, &open).map_err(|error| match error {

@@ -1,5 +1,7 @@
 //! Publishes the result of `--fail-on worse`.
 
+use std::path::Path;
+
 use harness_explore::formats::INTERACTIONS;
 use harness_explore::interactions::comparison::{Comparison, Verdict};
 use harness_explore::interactions::{Options, SearchError};
@@ -27,10 +29,11 @@ pub fn error(error: SearchError) -> CliError {
 pub fn publish(
     args: &InteractionsArgs,
     options: &Options,
+    directory: &Path,
     mut comparison: Comparison,
     seconds: f64,
 ) -> Result<u8, CliError> {
-    output::defer(save_worst_runs(options, &mut comparison));
+    output::defer(save_worst_runs(options, directory, &mut comparison));
     if let Some(path) = &args.junit {
         output::save("--junit", path, junit(&comparison, seconds).as_bytes());
     }
@@ -38,8 +41,12 @@ pub fn publish(
         output::save("--markdown", path, mark::markdown(&render::markdown(&comparison)).as_bytes());
     }
     let json = analysis::json(&INTERACTIONS.stamp(&comparison))?;
+    // Loading the scenario has printed the other warnings.
+    for warning in &comparison.unused_acceptances {
+        output::print_labelled("warning", &escape::terminal(warning));
+    }
     args.analysis.json.print(&json, || render::terminal(&comparison));
-    if comparison.broken.is_none() && comparison.with(Verdict::Worse).next().is_none() {
+    if !comparison.fails() {
         return Ok(0);
     }
     output::print_labelled("check failed", &render::headline(&comparison));
@@ -47,9 +54,17 @@ pub fn publish(
 }
 
 /// Saves a scenario for each regression, and notes the command that runs it.
-fn save_worst_runs(options: &Options, comparison: &mut Comparison) -> Result<(), CliError> {
-    for contrast in comparison.workloads.iter_mut().flat_map(|workload| &mut workload.experiments) {
+fn save_worst_runs(
+    options: &Options,
+    directory: &Path,
+    comparison: &mut Comparison,
+) -> Result<(), CliError> {
+    let experiments =
+        comparison.workloads.iter_mut().flat_map(|workload| &mut workload.experiments);
+    for contrast in comparison.deploy.iter_mut().chain(experiments) {
         let Some(run) = &contrast.worst_run else { continue };
+        // A deploy also embeds the earlier manifests, which can have a Secret that the current ones lack.
+        analysis::protect_secrets(directory, &run.scenario)?;
         let usual = options.path(&run.source);
         let file = saved_scenario::save(&usual, &run.source.text)
             .map_err(|error| request::unwritable("--cache", &usual, &error))?;
@@ -59,10 +74,11 @@ fn save_worst_runs(options: &Options, comparison: &mut Comparison) -> Result<(),
     Ok(())
 }
 
-/// Returns one test case for the whole comparison, and one for each workload. Unchecked ones are skipped.
+/// Returns one test case for the whole comparison, the deploy, each workload and the other objects. What
+/// was not fully tested is skipped.
 fn junit(comparison: &Comparison, seconds: f64) -> String {
     let mut page = anstream::adapter::strip_str(&render::terminal(comparison)).to_string();
-    for warning in &comparison.warnings {
+    for warning in comparison.warnings.iter().chain(&comparison.unused_acceptances) {
         page += &format!("\nwarning: {warning}\n");
     }
     let name = format!("{}: comparison", comparison.scenario);
@@ -70,15 +86,31 @@ fn junit(comparison: &Comparison, seconds: f64) -> String {
         Some(_) => Case::failed(&name, &render::headline(comparison), &page),
         None => Case::passed(&name, &page),
     }];
+    if let Some(deploy) = &comparison.deploy {
+        let name = format!("{}: deploy", comparison.scenario);
+        let text = render::plain_deploy(deploy);
+        let first_line = text.lines().next().unwrap_or_default();
+        cases.push(if deploy.is_worse {
+            Case::failed(&name, first_line, &text)
+        } else if deploy.accepted.is_some() || deploy.is_unmeasured() {
+            Case::skipped(&name, first_line, &text)
+        } else {
+            Case::passed(&name, &text)
+        });
+    }
     for workload in &comparison.workloads {
         let name = format!("{}: workload {}", comparison.scenario, workload.name);
-        let text = render::plain(workload);
+        let text = render::plain_workload(workload);
         let first_line = text.lines().next().unwrap_or_default();
         cases.push(match workload.verdict {
             Verdict::Worse => Case::failed(&name, first_line, &text),
             Verdict::Ok => Case::passed(&name, &text),
             _ => Case::skipped(&name, &render::verdict(workload), &text),
         });
+    }
+    if comparison.other_changes.iter().any(|change| change.untested.is_some()) {
+        let name = format!("{}: other objects", comparison.scenario);
+        cases.push(Case::skipped(&name, "not tested", &render::plain_other_changes(comparison)));
     }
     junit::suite(SUITE, cases, seconds)
 }

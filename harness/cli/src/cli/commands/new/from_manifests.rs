@@ -111,8 +111,9 @@ pub(super) fn scenario(
         "{nodes}\n[[number]]\nname = \"workers\"\ndefault = {workers}\nmin = 1\nmax = {}\n",
         workers.max(200)
     );
-    parse(&text)?;
+    let complete = parse(&text)?;
     let warnings = read.manifests.warnings.iter().cloned().chain(read.manifests.data_warnings());
+    let warnings = warnings.chain(complete.manifests.volume_warnings());
     let warnings = warnings.map(|warning| format!("warning: {warning}"));
     notes
         .extend(warnings.chain(guesses.describe(&read)).map(|line| escape::terminal(&line) + "\n"));

@@ -4,10 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_scenario::manifests::InstalledWorkload;
+use harness_scenario::manifests::{InstalledWorkload, texts_below};
 use serde_json::Value;
 
-use super::addresses::{add_texts, hosts};
 use super::from_manifests::Application;
 
 /// The journeys of a file. More would make each run slow.
@@ -48,9 +47,9 @@ impl<'m> Guesses<'m> {
         // Telemetry reads the addresses of what it observes, which are no calls for a user.
         for caller in workloads.iter().filter(|it| !has_part(&it.service, TELEMETRY)) {
             let mut seen = BTreeSet::from([caller.service.as_str()]);
-            let callees = hosts(application, caller).into_iter();
-            let callees = callees.filter_map(|host| {
-                by_host.get(host.as_str())?.iter().min_by_key(|it| it.namespace != caller.namespace)
+            let addresses = application.manifests.addresses(caller);
+            let callees = addresses.hosts().filter_map(|host| {
+                by_host.get(host)?.iter().min_by_key(|it| it.namespace != caller.namespace)
             });
             for to in callees.map(|it| it.service.as_str()).filter(|to| seen.insert(to)) {
                 let (from, is_optional) = (caller.service.as_str(), has_part(to, TELEMETRY));
@@ -144,7 +143,7 @@ impl<'m> Guesses<'m> {
 fn exposed<'m>(application: &Application<'m>) -> Vec<&'m serde_json::Map<String, Value>> {
     let (objects, mut backends) = (&application.manifests.objects, Vec::new());
     for route in objects.iter().filter(|it| it["kind"] == "Ingress" || it["kind"] == "HTTPRoute") {
-        add_texts(&route["spec"], &["service", "backendRefs"], &mut backends);
+        backends.extend(texts_below(&route["spec"], &["service", "backendRefs"]));
     }
     let is_exposed = |it: &&Value| {
         it["kind"] == "Service"

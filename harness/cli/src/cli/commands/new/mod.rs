@@ -1,6 +1,5 @@
 //! `anatomy new`: writes a scenario file from a template, another scenario or manifests.
 
-mod addresses;
 pub mod args;
 mod from_manifests;
 mod guesses;

@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use apimachinery::quantity;
 use harness_scenario::manifests::server_containers;
+use harness_scenario::manifests::volumes::PROVISIONER;
 use serde_json::{Value, json};
 
 use super::from_manifests::Application;
 
 /// The pods that a worker gets at most, well below its addresses.
 const PODS_PER_WORKER: usize = 50;
-/// The driver of the default StorageClass.
-const PROVISIONER: &str = "mini-apiserver/simulated";
 /// The beginnings of the labels that every worker has.
 const OWN_LABELS: [&str; 5] = [
     "kubernetes.io/os",

@@ -1,0 +1,160 @@
+//! `--fail-on worse` deploys the change, follows the ports of calls, and says what it has not tested.
+
+use serde_json::{Value, json};
+
+use super::application::deployment;
+use super::worse::{application, compare};
+
+const CONTAINER: &str = "/spec/template/spec/containers/0";
+
+/// Returns web and api with their Services. web calls api at this address.
+fn shop(address: &str) -> Vec<Value> {
+    let mut objects = [deployment("web", 1), deployment("api", 1)].concat();
+    objects[0].pointer_mut(CONTAINER).expect("web")["env"] =
+        json!([{ "name": "API", "value": address }]);
+    objects[3]["spec"]["ports"] = json!([{ "name": "queue", "port": 80, "targetPort": 8080 }, { "name": "admin", "port": 9090 }]);
+    objects
+}
+
+fn words(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+#[test]
+#[ignore = "slow"]
+fn service_that_selects_only_the_new_pods_fails_until_it_is_accepted() {
+    let mut web = deployment("web", 2);
+    let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "old" } });
+    let shop = application(&[web.clone(), vec![secret]].concat(), &["web"]);
+    web[0]["spec"]["template"]["metadata"]["labels"]["track"] = json!("stable");
+    web[1]["spec"]["selector"]["track"] = json!("stable");
+    shop.change(&web, &["web"]);
+    let (page, result) = compare(&shop, "--junit junit.xml", 1);
+    assert!(page.contains("shop: the deploy loses requests"), "{page}");
+    assert_eq!(result["deploy"]["before"]["loss"], 0.0, "{page}");
+    assert_eq!(result["workloads"][0]["verdict"], "deploy-worse", "{page}");
+    assert!(shop.folder.read("junit.xml").contains(r#"failures="1""#));
+    // The replay embeds the Secret of the earlier version.
+    assert_eq!(shop.folder.read(".anatomy/interactions/shop/.gitignore"), "*\n");
+    let replay = result["deploy"]["replay"].as_str().expect("a command");
+    let run = shop.folder.output(replay.trim_start_matches("anatomy "), 0);
+    assert!(!run.contains("all objectives met"), "{run}");
+
+    let scenario = shop.folder.read("shop.toml");
+    let accept = |limit: &str| {
+        let table = format!(
+            "[[accept]]\nexperiment = 'deploy'\nup-to = '{limit}'\nreason = 'Agreed with Sales'"
+        );
+        shop.folder.write("shop.toml", &format!("{scenario}{table}"));
+    };
+    accept("2s");
+    assert!(words(&compare(&shop, "", 1).0).contains("covers no regression"));
+    accept("30s");
+    let (page, _) = compare(&shop, "--markdown comment.md", 0);
+    assert!(page.contains("1 regression accepted") && page.contains(" 0 new runs"), "{page}");
+    assert!(shop.folder.read("comment.md").contains("Accepted: Agreed with Sales"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn immutable_fields_fail_but_what_kubectl_accepts_does_not() {
+    let mut objects = deployment("web", 1);
+    objects[0]["spec"]["template"]["metadata"]["labels"]["tier"] = json!("front");
+    objects.extend(deployment("batch", 1));
+    objects.push(json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "files" },
+        "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
+    }));
+    let container =
+        json!({ "name": "a", "image": "migrate:1", "env": [{ "name": "KEY", "value": "hush" }] });
+    objects.push(json!({
+        "apiVersion": "batch/v1", "kind": "Job", "metadata": { "name": "migrate" },
+        "spec": { "template": { "spec": { "restartPolicy": "Never", "containers": [container] } } },
+    }));
+    let shop = application(&objects, &["web"]);
+    objects[5].pointer_mut(CONTAINER).expect("migrate")["image"] = json!("migrate:2");
+    objects[0]["spec"]["selector"]["matchLabels"]["tier"] = json!("front");
+    objects[2]["spec"]["strategy"] = json!({ "type": "Recreate" });
+    objects[3]["spec"]["clusterIP"] = json!("None");
+    objects[4]["spec"]["resources"]["requests"]["storage"] = json!("2Gi");
+    // The report quotes the first rejection.
+    objects.rotate_right(1);
+    shop.change(&objects, &["web"]);
+    let (page, result) = compare(&shop, "", 1);
+    assert!(!page.contains("hush") && !result.to_string().contains("hush"), "{page}");
+    assert_eq!(
+        result["deploy"]["after"]["rejected"],
+        json!(["job/migrate", "deployment/web", "service/batch"]),
+        "{page}"
+    );
+    assert!(words(&page).contains("field is immutable"), "{page}");
+    assert_eq!(page.matches("to accept").count(), 3, "{page}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn wrong_port_fails_without_any_fault() {
+    let policy = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": { "name": "api" },
+        "spec": { "podSelector": { "matchLabels": { "app": "api" } }, "ingress": [{ "ports": [{ "port": 9090 }] }] },
+    });
+    let mut renumbered = shop("http://api:80");
+    renumbered[3]["spec"]["ports"][0]["port"] = json!(8080);
+    let application = application(&shop("http://api:80"), &["web", "api"]);
+    for (objects, expected) in [
+        (renumbered, "spec.ports[0].port: 80 → 8080"),
+        (shop("http://api.shop.svc:81"), "env[0]: API changed"),
+        ([shop("http://api:80"), vec![policy]].concat(), "networkpolicy/api: added"),
+    ] {
+        application.change(&objects, &["web", "api"]);
+        let page = words(&compare(&application, "", 1).0);
+        assert!(page.contains("fail without any fault") && page.contains(expected), "{page}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn old_pods_keep_calling_the_old_port_during_the_deploy() {
+    let application = application(&shop("http://api"), &["web", "api"]);
+    let mut moved = shop("http://api:81");
+    moved[3]["spec"]["ports"][0]["port"] = json!(81);
+    application.change(&moved, &["web", "api"]);
+    let (page, result) = compare(&application, "", 1);
+    assert_eq!(result["deploy"]["is_worse"], true, "{page}");
+    assert_eq!(result["deploy"]["after"]["stays_down"], false, "{page}");
+    assert!(words(&page).contains("calls to api go to a closed port"), "{page}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn untested_changes_are_in_every_report_and_never_ok() {
+    let mut web = deployment("web", 1);
+    web[0].pointer_mut(CONTAINER).expect("web")["resources"] =
+        json!({ "requests": { "memory": "8Mi" }, "limits": { "memory": "1Gi" } });
+    let shop = application(&web, &["web"]);
+    web[0].pointer_mut(CONTAINER).expect("web")["resources"]["limits"]["memory"] = json!("8Mi");
+    web.push(json!({
+        "apiVersion": "security.istio.io/v1", "kind": "AuthorizationPolicy", "metadata": { "name": "nothing" }, "spec": {},
+    }));
+    shop.change(&web, &["web"]);
+    let (page, result) = compare(&shop, "--junit junit.xml --markdown comment.md", 0);
+    assert_eq!(result["workloads"][0]["verdict"], "untested");
+    let junit = shop.folder.read("junit.xml");
+    assert!(junit.contains(r#"skipped="1""#), "{junit}");
+    for report in [page, junit, shop.folder.read("comment.md")].map(|report| words(&report)) {
+        for expected in [
+            "nothing that changed was tested",
+            "limits.memory: 1Gi → 8Mi",
+            "authorizationpolicy/nothing: added",
+        ] {
+            assert!(report.contains(expected), "{expected}: {report}");
+        }
+    }
+
+    // With a memory usage, the limit is tested.
+    shop.folder.write(
+        "shop.toml",
+        &(shop.folder.read("shop.toml") + "service = [{ name = 'web', memory = '100Mi' }]"),
+    );
+    assert!(compare(&shop, "", 1).0.contains("fail without any fault"));
+}
