@@ -4,17 +4,13 @@
 //! either: new nodes let pending pods start, and those overload the apiservers. One run suppresses
 //! each kind of reaction that the story still lacks.
 
-use std::sync::Arc;
-
-use toml::{Table, Value};
-
 use super::failure::{Failure, shrinks_in};
 use super::findings::Findings;
-use super::{Experiments, variant};
-use crate::runs::{Extent, RunQuery, RunSummary};
-use harness_scenario::Scenario;
+use super::Experiments;
+use super::variant::{share_switch, suppress};
+use crate::runs::RunSummary;
 use harness_scenario::lists::distinct;
-use harness_scenario::outcome::{State, StateKind};
+use harness_scenario::outcome::StateKind;
 
 /// The states that are actions of the cluster. `variant` must be able to suppress each.
 const REACTIONS: [StateKind; 5] = [
@@ -74,38 +70,4 @@ fn effect(on: &Experiments, failure: &Failure, without: &RunSummary) -> Option<S
         None if !recurs => format!("{} does not happen in this run", failure.name),
         _ => "less than half as many requests fail in this run".to_owned(),
     })
-}
-
-fn share_switch(one: &State, other: &State) -> bool {
-    variant::share_switch(one, other)
-        || (one.kind == other.kind
-            && matches!(one.kind, StateKind::NodeAdded | StateKind::NodeRecreated))
-}
-
-fn suppress(on: &Experiments, state: &State) -> Result<Option<Arc<RunSummary>>, String> {
-    let Scenario { name, found_by, source, manifests, .. } = &on.scenario;
-    let mut file: Table = source.parse().map_err(|error| format!("{found_by}: {error}"))?;
-    let nodes = file.get_mut("nodes").and_then(Value::as_table_mut);
-    match (state.kind, nodes) {
-        (StateKind::NodeAdded, Some(nodes)) => nodes.insert("spare".to_owned(), "0".into()),
-        (StateKind::NodeRecreated, Some(nodes)) => {
-            nodes.insert("repair-after".to_owned(), "none".into())
-        }
-        (StateKind::Autoscaled, _) => {
-            let others = manifests.objects.iter().filter(|object| {
-                object["kind"] != "HorizontalPodAutoscaler"
-                    || object["spec"]["scaleTargetRef"]["name"] != *state.subject
-            });
-            let text = String::from_iter(others.map(|object| format!("---\n{object}\n")));
-            file.insert("manifests".to_owned(), text.into())
-        }
-        _ => return variant::suppress(on, state),
-    };
-    let what = format!("suppressing {} of {}", state.kind.name(), state.subject);
-    let Ok(scenario) = Scenario::parse(name, found_by, &file.to_string()) else {
-        on.runs.record_impossible(&what);
-        return Ok(None);
-    };
-    let query = RunQuery::new(on.base.key.settings.clone(), on.base.seed, Extent::FullRun);
-    on.runs.execute_variant(&what, scenario, query).map(Some)
 }

@@ -17,9 +17,13 @@ enum Switch<'a> {
     Service(&'static [(&'static str, &'static str)]),
     /// Sets keys of the control plane.
     ControlPlane(&'static [(&'static str, &'static str)]),
+    /// Sets a key of the workers.
+    Nodes(&'static str, &'static str),
     /// Turns off the users' retries.
     Users,
-    /// Replaces the manifests by a text in which the state's workload lacks a probe.
+    /// Turns off outlier ejection in all callers.
+    Ejection,
+    /// Replaces the manifests by a text in which the state's workload lacks a probe or its autoscaler.
     Manifests(String),
     /// Leaves out a rule.
     Rule(&'a ButFor),
@@ -37,6 +41,15 @@ fn switch<'a>(on: &Experiments<'a>, state: &State) -> Option<Switch<'a>> {
         StateKind::ApiserverOverloaded => {
             Switch::ControlPlane(&[("cpu-per-request", "0s"), ("cpu-per-object", "0s")])
         }
+        StateKind::EtcdOverloaded => Switch::ControlPlane(&[
+            ("etcd-cpu-per-write", "0s"),
+            ("etcd-disk-per-write", "0s"),
+            ("etcd-cpu-per-object", "0s"),
+        ]),
+        StateKind::PodsEjected => Switch::Ejection,
+        StateKind::NodeAdded => Switch::Nodes("spare", "0"),
+        StateKind::NodeRecreated => Switch::Nodes("repair-after", "none"),
+        StateKind::Autoscaled => Switch::Manifests(without_autoscaler(&on.scenario, &state.subject)),
         StateKind::ProbeKills => Switch::Manifests(without("livenessProbe")?),
         StateKind::NotReady => Switch::Manifests(without("readinessProbe")?),
         StateKind::RuleTriggered => {
@@ -53,9 +66,15 @@ pub(super) fn can_suppress(on: &Experiments, state: &State) -> bool {
 
 /// Whether one edit suppresses both states, so that no experiment can tell them apart.
 pub(super) fn share_switch(one: &State, other: &State) -> bool {
-    one.kind == other.kind
-        && (one.subject == other.subject
-            || matches!(one.kind, StateKind::ApiserverOverloaded | StateKind::UsersRetrying))
+    const GLOBAL: [StateKind; 6] = [
+        StateKind::ApiserverOverloaded,
+        StateKind::EtcdOverloaded,
+        StateKind::NodeAdded,
+        StateKind::NodeRecreated,
+        StateKind::PodsEjected,
+        StateKind::UsersRetrying,
+    ];
+    one.kind == other.kind && (one.subject == other.subject || GLOBAL.contains(&one.kind))
 }
 
 /// Returns the run in which a state cannot arise.
@@ -67,6 +86,12 @@ pub(super) fn suppress(on: &Experiments, state: &State) -> Outcome {
         Some(Switch::Rule(removal)) => return on.run_with(&[removal]).map(Some),
         Some(Switch::Service(keys)) => editor.configure_service(&state.subject, keys),
         Some(Switch::ControlPlane(keys)) => editor.configure_control_plane(keys),
+        Some(Switch::Nodes(key, value)) => editor.configure_nodes(&[(key, value)]),
+        Some(Switch::Ejection) => {
+            for name in on.scenario.platform.services.keys() {
+                editor.configure_service(name, &[("eject-failures", "none")]);
+            }
+        }
         Some(Switch::Users) => editor.configure_users(&[("retries", "0")]),
         Some(Switch::Manifests(text)) => editor.set_manifests(vec![text]),
     }
@@ -113,6 +138,16 @@ fn without_probe(scenario: &Scenario, workload: &str, probe: &str) -> Option<Str
     let pods =
         own.filter_map(|it| it.pointer_mut("/spec/template/spec/containers")?.as_array_mut());
     let removed = pods.flatten().filter_map(|it| it.as_object_mut()?.remove(probe)).count();
-    let documents = objects.iter().map(|object| format!("---\n{object}\n"));
-    (removed > 0).then(|| Vec::from_iter(documents).concat())
+    (removed > 0).then(|| documents(&objects))
+}
+
+fn without_autoscaler(scenario: &Scenario, workload: &str) -> String {
+    documents(scenario.manifests.objects.iter().filter(|object| {
+        object["kind"] != "HorizontalPodAutoscaler"
+            || object["spec"]["scaleTargetRef"]["name"] != workload
+    }))
+}
+
+fn documents<'a>(objects: impl IntoIterator<Item = &'a serde_json::Value>) -> String {
+    String::from_iter(objects.into_iter().map(|object| format!("---\n{object}\n")))
 }

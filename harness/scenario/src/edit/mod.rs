@@ -196,6 +196,11 @@ impl Editor {
         self.override_in_steps(None, keys);
     }
 
+    /// Sets keys of `[nodes]`.
+    pub fn configure_nodes(&mut self, keys: &[(&str, &str)]) {
+        set_all(self.section("nodes"), keys);
+    }
+
     /// Sets keys of `[users]`.
     pub fn configure_users(&mut self, keys: &[(&str, &str)]) {
         set_all(self.section("users"), keys);
