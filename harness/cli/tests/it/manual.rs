@@ -103,10 +103,8 @@ fn flags_on_the_pages_of_the_program_exist() {
         "operators/command",
         "operators/tutorial",
         "outages/analyses",
-        "outages/many-machines",
         "outages/scenarios",
         "outages/verdict",
-        "outages/what-if",
         "real-programs/reference",
         "real-programs/tutorial",
     ] {

@@ -52,7 +52,7 @@ This command lets another job system execute runs. Only the `scenario` key is re
   echo '{\"scenario\": \"quiet-etcd\", \"seed\": 1, \"set\": [\"etcd=3.4\"]}' | anatomy answer
 
 The exit status is 0 for a complete outcome, and 2 if the input is invalid or the run panics. \
-After any other status, retry the run. See docs/outages/many-machines.md.";
+After any other status, retry the run. See docs/outages/analyses.md.";
 
 /// Deterministic fault injection for etcd, Kubernetes and a service mesh
 #[derive(Parser)]

@@ -11,7 +11,7 @@ Repeats the run without each step, and with each factor at another level. It the
 changes that prevent the outage with other seeds, to rule out chance. Further runs show how two \
 causes interact, which feedback loop sustains the outage, and what ends it.
 
-See docs/outages/analyses.md, and docs/outages/what-if.md for --then and --sealed.";
+See docs/outages/analyses.md.";
 
 #[derive(Args)]
 #[command(after_help = NOTES)]

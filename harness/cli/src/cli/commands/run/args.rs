@@ -13,7 +13,7 @@ Prints a one-screen summary with the severity: ok, degraded, partial, \
 total or data-loss. The exit status is 0 however severe the outage is, and 1 if the run violates \
 an invariant or is inconclusive.
 
-See docs/outages/verdict.md for the output, docs/outages/what-if.md for --then and the searches, \
+See docs/outages/verdict.md for the output, docs/outages/analyses.md for --then and the searches, \
 and docs/real-programs/debugging.md for --artifacts, --exec and --attach.";
 
 #[derive(Args)]
