@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::fd::{AsFd, AsRawFd};
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -77,12 +78,16 @@ pub(crate) fn original_time(file: FileId, index: usize, time: Duration) -> Durat
 /// Replaces the inode of a directory of an overlay by a hash of its path. The kernel gives such a directory a new
 /// number whenever it has dropped it from its cache.
 pub(crate) fn lasting(file: impl AsFd, [device, inode]: FileId, mode: u32) -> FileId {
-    let is_volatile = mode & libc::S_IFMT == libc::S_IFDIR
-        && rustix::fs::fstatfs(&file).is_ok_and(|system| system.f_type == OVERLAYFS_SUPER_MAGIC);
-    if is_volatile
-        && let Ok(path) = std::fs::read_link(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd()))
+    if mode & libc::S_IFMT == libc::S_IFDIR
+        && let Some(path) = path_in_overlay(file)
     {
         return [device, BuildHasherDefault::<DefaultHasher>::default().hash_one(path)];
     }
     [device, inode]
+}
+
+/// Returns the path of an open file in its container, if it is on an overlay.
+pub(crate) fn path_in_overlay(file: impl AsFd) -> Option<PathBuf> {
+    rustix::fs::fstatfs(&file).ok().filter(|system| system.f_type == OVERLAYFS_SUPER_MAGIC)?;
+    std::fs::read_link(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())).ok()
 }

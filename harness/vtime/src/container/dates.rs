@@ -82,6 +82,16 @@ impl Dates {
         }
     }
 
+    /// Gives a file the times of the one that we have replaced by it.
+    pub fn transfer(&self, old: [u64; 2], new: [u64; 2]) {
+        let mut dates = self.0.lock();
+        for kind in [Kind::Modified, Kind::Changed, Kind::Created] {
+            if let Some((_, date)) = dates.remove(&(original(old), kind)) {
+                dates.insert((original(new), kind), (None, date));
+            }
+        }
+    }
+
     /// Returns the time that a program sees for a real one.
     pub fn translate(&self, (inode, kind): Key, real: Duration, now: Duration) -> Duration {
         let real = original_time(inode, kind as usize, real);

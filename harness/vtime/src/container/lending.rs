@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -40,6 +41,12 @@ impl Root {
             move_entries(&upper.with_extension(HELD), upper)?;
             fs::set_permissions(upper, status.permissions())?;
             files::copy_time(&status, upper)?;
+            // A restart in a cold run changes no time.
+            let id = |file: &fs::Metadata| [file.dev(), file.ino()];
+            self.store.dates.transfer(id(&status), id(&upper.metadata()?));
+            for entry in fs::read_dir(upper)? {
+                self.store.dates.conceal_change(id(&entry?.metadata()?));
+            }
         }
         Ok(())
     }

@@ -331,7 +331,8 @@ impl Root {
         }
     }
 
-    fn existing(&self, path: &Path) -> Option<PathBuf> {
+    /// Returns the place of a path without links.
+    pub(crate) fn existing(&self, path: &Path) -> Option<PathBuf> {
         self.places(path).into_iter().find(|place| place.symlink_metadata().is_ok())
     }
 

@@ -222,7 +222,10 @@ impl Files {
                 let is_untouched =
                     kept.is_some_and(|it| it.modified() == entry.original.modified());
                 if (content.restore(&entry.path)? || !is_untouched) && entry.is_mapped {
-                    return Err(io::Error::other("a program replaces a file that it has loaded"));
+                    let name = entry.path.file_name().unwrap_or_default().display();
+                    return Err(io::Error::other(format!(
+                        "a program changes the file {name}, which it has loaded or mapped privately"
+                    )));
                 }
             }
             _ => {}
@@ -266,7 +269,10 @@ impl Files {
             let entry = &mut self.entries[index];
             self.originals.remove(entry.present.identity);
             entry.present = Stamp::of(&entry.path, entry.flags)?;
-            assert_eq!(entry.present.links, entry.original.links, "{}", entry.path.display());
+            // An overlay links its whiteouts to a file in its work directory.
+            let is_whiteout =
+                FileType::from_raw_mode(entry.original.mode) == FileType::CharacterDevice;
+            assert!(is_whiteout || entry.present.links == entry.original.links, "{:?}", entry.path);
             self.originals.insert(entry.present.identity, entry.original.identity);
             if let Some(view) = &mut entry.view {
                 self.originals.remove(view.present);

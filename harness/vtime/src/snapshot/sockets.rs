@@ -77,7 +77,7 @@ impl End {
             && is_unnamed(net::getsockname(socket)?)
             && net::getpeername(socket).is_ok_and(|peer| peer.is_none_or(is_unnamed));
         if !is_pair {
-            return refuse("has a socket that is not TCP, UDP or one of a connected pair");
+            return refuse("has a socket that is not TCP, UDP or one of a pair of Unix streams");
         }
         Ok(End {
             index,

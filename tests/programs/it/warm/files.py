@@ -1,6 +1,10 @@
 """Fills a directory on the disk, in the root file system and in /tmp. `change` changes them, and `show` lists them."""
 
-import mmap, os, shutil
+import mmap
+import os
+import shutil
+
+from server import serve
 
 TOPS = ["/data/top", "/etc/top", "/tmp/top"]
 
@@ -16,7 +20,11 @@ def write_through_mapping():
 
 
 def attributes(path):
-    return [(name, os.getxattr(path, name)) for name in os.listxattr(path) if name.startswith("user.x")]
+    return [
+        (name, os.getxattr(path, name))
+        for name in os.listxattr(path)
+        if name.startswith("user.x")
+    ]
 
 
 def set_attribute(path, name, value):
@@ -38,10 +46,17 @@ CHANGES = [
     lambda: (os.remove("link"), os.symlink("b", "link")),
     lambda: os.utime("a", (1000, 1000)),
     lambda: (os.truncate("d/e/c", 0), os.mkfifo("d/fifo")),
-    lambda: (set_attribute("a", "user.x", b"new"), set_attribute("d", "user.xy", b"added")),
+    lambda: (
+        set_attribute("a", "user.x", b"new"),
+        set_attribute("d", "user.xy", b"added"),
+    ),
     lambda: os.remove("twin"),
     write_through_mapping,
+    lambda: write("../other", ""),
 ]
+
+# This leaves a whiteout in the overlay.
+os.remove("/etc/os-release")
 
 for top in TOPS:
     os.makedirs(f"{top}/d/e")
@@ -65,7 +80,11 @@ def describe(path):
     if os.path.islink(path):
         return [*line, os.readlink(path)]
     if os.path.isdir(path):
-        return [*line, attributes(path), [describe(f"{path}/{name}") for name in os.listdir(path)]]
+        return [
+            *line,
+            attributes(path),
+            [describe(f"{path}/{name}") for name in os.listdir(path)],
+        ]
     if os.path.isfile(path):
         with open(path) as file:
             return [*line, attributes(path), file.read()]
@@ -76,4 +95,4 @@ def show(_):
     return [describe(top) for top in TOPS]
 
 
-serve()
+serve(globals())

@@ -1,10 +1,24 @@
 """Has one of each kind of kernel state that a snapshot copies. `use` reports all of it, and changes it."""
 
-import ctypes, fcntl, mmap, os, queue, resource, select, signal, threading, time
+import ctypes
+import fcntl
+import mmap
+import os
+import queue
+import resource
+import select
+import signal
+import socket
+import threading
+import time
+
+from server import serve
 
 libc = ctypes.CDLL(None)
 libc.shmat.restype = ctypes.c_void_p
-segment = (ctypes.c_char * 4).from_address(libc.shmat(libc.shmget(7, 4096, 0o1600), None, 0))
+segment = (ctypes.c_char * 4).from_address(
+    libc.shmat(libc.shmget(7, 4096, 0o1600), None, 0)
+)
 segment.value = b"a"
 shared = mmap.mmap(-1, 8192)
 shared[0] = 1
@@ -47,7 +61,9 @@ jobs, results, alarms = queue.Queue(), queue.Queue(), []
 def work():
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
     while jobs.get():
-        results.put((threading.get_native_id(), signal.pthread_sigmask(signal.SIG_BLOCK, [])))
+        results.put(
+            (threading.get_native_id(), signal.pthread_sigmask(signal.SIG_BLOCK, []))
+        )
 
 
 threading.Thread(target=work).start()
@@ -74,12 +90,28 @@ def use(_):
     os.write(to_child[1], b"x")
     new = os.fork() or os._exit(3)
     state = [
-        (os.getpid(), os.getuid(), os.getcwd(), os.umask(0o077), resource.getrlimit(resource.RLIMIT_NOFILE)),
+        (
+            os.getpid(),
+            os.getuid(),
+            os.getcwd(),
+            os.umask(0o077),
+            resource.getrlimit(resource.RLIMIT_NOFILE),
+        ),
         (results.get(), os.read(from_child[0], 99), os.waitpid(new, 0), alarms),
         sorted(name for name in os.listdir("/proc") if name.isdigit()),
         (segment.value, shared[0], shared[4096], wiped[0], mapped[:]),
-        (os.read(file, 1), os.read(twin, 1), os.pread(removed, 9, 0), is_locked(), os.dup(0)),
-        (os.read(pipe[0], 2), pair[1].recv(2), [counters.index(fd) for fd, _ in events.poll(0)]),
+        (
+            os.read(file, 1),
+            os.read(twin, 1),
+            os.pread(removed, 9, 0),
+            is_locked(),
+            os.dup(0),
+        ),
+        (
+            os.read(pipe[0], 2),
+            pair[1].recv(2),
+            [counters.index(fd) for fd, _ in events.poll(0)],
+        ),
         (os.urandom(4), time.monotonic()),
     ]
     segment.value = b"b"
@@ -92,4 +124,4 @@ def use(_):
     return state
 
 
-serve()
+serve(globals())

@@ -32,7 +32,7 @@ fn assert_warm(search: &Search, runs_min: usize) {
 }
 
 fn python(script: &str) -> Program {
-    Program::new(PYTHON).args(["-S", "-c", &[include_str!("server.py"), script].concat()])
+    Program::new(PYTHON).file("server.py", include_str!("server.py")).args(["-S", "-c", script])
 }
 
 /// Adds the response to the notes, which a warm and a cold run have to share.
@@ -75,6 +75,29 @@ fn no_change_of_a_file_reaches_the_next_run() {
             Ok(())
         });
         assert_warm(&search, 10);
+    });
+}
+
+#[test]
+fn files_outside_the_disk_keep_their_times_over_a_restart() {
+    require!(PYTHON);
+    verify(|| {
+        let search = sim().budget(4).search(async |sim| {
+            let times = async || Ok(sim.get("http://app/show/all").await?.into_body());
+            sim.program("app", python(include_str!("times.py"))).await;
+            let before = times().await?;
+            sim.chaos("app", &[Chaos::Pause]);
+            note_response(sim, "/show/all").await?;
+            sim.heal();
+            sim.kill("app");
+            // Its mounts take the device numbers that have become free.
+            sim.program("other", shell("sleep 9999"));
+            sleep(secs(2)).await;
+            sim.restart("app");
+            assert_eq!(sim.eventually(PATIENCE, times).await?, before);
+            Ok(())
+        });
+        assert_warm(&search, 2);
     });
 }
 

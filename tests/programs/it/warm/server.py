@@ -3,7 +3,7 @@
 import socket
 
 
-def serve():
+def serve(functions):
     listener = socket.create_server(("0.0.0.0", 80))
     while True:
         connection, _ = listener.accept()
@@ -12,9 +12,7 @@ def serve():
                 words = connection.recv(4096).decode().split(" ")
                 if len(words) > 1:
                     _, name, argument = words[1].split("/")
-                    body = repr(globals()[name](argument))
+                    body = repr(functions[name](argument))
                     connection.sendall(f"HTTP/1.0 200 OK\r\n\r\n{body}".encode())
             except ConnectionError:
                 pass
-
-

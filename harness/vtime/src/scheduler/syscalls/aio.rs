@@ -239,7 +239,7 @@ impl Scheduler {
             None => None,
         };
         let result = if is_write {
-            self.note_write(&status);
+            self.note_write(&fd);
             transfer(&buffers, start, |address, bytes, offset| {
                 process.read(address, bytes)?;
                 if let Some(file) = &on_disk {

@@ -4,21 +4,31 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags, Stat, major, minor, openat};
+use rustix::fs::{Mode, OFlags, major, minor, openat};
 use rustix::io::Errno;
 
 use super::{CONTINUE, DONE, Effect};
 use crate::calls::Call;
 use crate::container::dates::{Kind, is_recent};
-use crate::identity;
+use crate::identity::{self, FileId};
 use crate::kernel::{Reply, stat_words, statx_words};
 use crate::scheduler::Scheduler;
 use crate::scheduler::spins::ATTEMPT;
 
 impl Scheduler {
     /// Notes that a file is about to be written.
-    pub(super) fn note_write(&self, file: &Stat) {
-        self.settings.shared.dates.note_write([file.st_dev, file.st_ino], self.clock.wall);
+    pub(super) fn note_write(&self, file: &OwnedFd) {
+        let Ok(status) = rustix::fs::fstat(file) else { return };
+        let inode = self.below_overlay(file).unwrap_or([status.st_dev, status.st_ino]);
+        self.settings.shared.dates.note_write(inode, self.clock.wall);
+    }
+
+    /// Returns the file that has the times of one on an overlay. After a restart, the overlay itself has whichever
+    /// device number is free on the machine.
+    fn below_overlay(&self, file: &OwnedFd) -> Option<FileId> {
+        let path = identity::path_in_overlay(file)?;
+        let place = self.settings.shared.root.as_ref()?.upgrade()?.existing(&path)?;
+        rustix::fs::lstat(place).ok().map(|status| [status.st_dev, status.st_ino])
     }
 
     /// Notes the files that a call is about to create, remove, rename or touch.
@@ -36,7 +46,7 @@ impl Scheduler {
             open if changes(second) => [here(first), None],
             openat if changes(third) => [at(first, second), None],
             utimensat if second == 0 => {
-                let file = self.process(index).descriptor(first as i32).and_then(rustix::fs::fstat);
+                let file = self.process(index).descriptor(first as i32);
                 return file.iter().for_each(|file| self.note_write(file));
             }
             creat | truncate | mkdir | unlink | rmdir => [here(first), None],
@@ -59,7 +69,7 @@ impl Scheduler {
             let entry = openat(&folder, name, OFlags::PATH | OFlags::CLOEXEC, Mode::empty());
             for fd in [folder].into_iter().chain(entry) {
                 let Ok(file) = rustix::fs::fstat(&fd) else { continue };
-                let inode = identity::lasting(&fd, [file.st_dev, file.st_ino], file.st_mode);
+                let inode = self.below_overlay(&fd).unwrap_or([file.st_dev, file.st_ino]);
                 let times = [
                     (Kind::Modified, file.st_mtime, file.st_mtime_nsec),
                     (Kind::Changed, file.st_ctime, file.st_ctime_nsec),
@@ -113,7 +123,7 @@ impl Scheduler {
         if let Some(listed) = listed {
             words[if call == Call::statx { 4 } else { 1 }] = listed;
         }
-        if !self.revise_times(inode, &mut words, places, access)
+        if !self.revise_times(&file, inode, &mut words, places, access)
             && group.is_none()
             && !is_report
             && listed.is_none()
@@ -180,7 +190,8 @@ impl Scheduler {
     /// time of the last access. Returns whether any has changed.
     fn revise_times(
         &self,
-        inode: [u64; 2],
+        file: &OwnedFd,
+        inode: FileId,
         words: &mut [u64],
         places: &[(usize, Kind)],
         access: usize,
@@ -192,6 +203,9 @@ impl Scheduler {
                 before[place + 1] as u32 % 1_000_000_000,
             )
         };
+        // Most files are older than the run, and need no look-up.
+        let has_changed = places.iter().any(|(place, _)| is_recent(time(*place)));
+        let inode = has_changed.then(|| self.below_overlay(file)).flatten().unwrap_or(inode);
         for &(place, kind) in places {
             let date =
                 self.settings.shared.dates.translate((inode, kind), time(place), self.clock.wall);

@@ -174,8 +174,8 @@ impl Scheduler {
                 CONTINUE
             }
             Call::pwrite64 | Call::pwritev | Call::ftruncate => {
-                let file = process.descriptor(first as i32).and_then(rustix::fs::fstat);
-                file.iter().for_each(|file| self.note_write(file));
+                let file = process.descriptor(first as i32);
+                file.into_iter().for_each(|file| self.note_write(&file));
                 self.threads[index].strain.relieve();
                 self.file(index, call, arguments)?
             }

@@ -122,7 +122,7 @@ impl Scheduler {
         let passes = self.count_write(index, kind);
         let process = self.process(index);
         if kind == FileType::RegularFile {
-            self.note_write(&status);
+            self.note_write(&copy);
             drop(copy);
             return self.file(index, call, arguments);
         }
