@@ -135,7 +135,7 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
         let file = File::options().append(true).open(directory.join(FINDINGS));
         _ = file.and_then(|mut file| file.write_all(with_test_name(text).as_bytes()));
     };
-    let pool = Some(Lock::new(Pool::new(directory)));
+    let pool = Some(Lock::new(Pool::new(directory, task.warm_starts)));
     let executor = Executor { run: subject.run, pool, show_status, show_finding };
     stages::search(task, &executor)
 }

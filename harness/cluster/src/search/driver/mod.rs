@@ -32,7 +32,7 @@ use self::summary::Search;
 use crate::model::config::Config;
 use crate::model::outcome::Failure;
 use crate::model::schedule::Schedule;
-use crate::runner::settings::{first_seed, shard, test_name};
+use crate::runner::settings::{first_seed, shard, test_name, warm_starts};
 use crate::runner::terminal::{print_uncaptured, print_unmet, print_warnings};
 use crate::search::shared::durations::Durations;
 
@@ -51,6 +51,7 @@ pub(crate) fn search(
         seed: first_seed(config),
         budget: config.budget,
         shard: shard(),
+        warm_starts: warm_starts(),
         durations: Durations::of(config),
         keeps_going: config.keeps_going,
         real_time_limit: config.real_time_limit,

@@ -19,7 +19,7 @@ use super::process::Process;
 use super::trial::{Deadline, Run, Trial};
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
-use crate::runner::settings::{WarmStarts, jobs, warm_starts};
+use crate::runner::settings::{WarmStarts, jobs};
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::origin::{self, Order, Reply};
 
@@ -68,13 +68,13 @@ enum Step {
 
 impl Pool {
     /// The runs leave their results in `directory`.
-    pub fn new(directory: &Path) -> Self {
+    pub fn new(directory: &Path, setting: WarmStarts) -> Self {
         let job = |index: usize| {
             let stem = directory.join(index.to_string());
             Job { stem, origin: None, step: None, order: None }
         };
         let jobs = (0..jobs()).map(job).collect();
-        Pool { jobs, setting: warm_starts(), baseline: None, obstacle: None }
+        Pool { jobs, setting, baseline: None, obstacle: None }
     }
 
     pub fn obstacle(&self) -> Option<Obstacle> {

@@ -19,7 +19,7 @@ use crate::model::config::Detail;
 use crate::model::observed::never_met;
 use crate::model::outcome::{inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
-use crate::runner::settings::Shard;
+use crate::runner::settings::{Shard, WarmStarts};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::trace::Trace;
 
@@ -56,6 +56,7 @@ pub(super) struct Task {
     pub seed: u64,
     pub budget: usize,
     pub shard: Option<Shard>,
+    pub warm_starts: WarmStarts,
     pub durations: Durations,
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,

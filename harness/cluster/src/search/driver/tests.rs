@@ -12,7 +12,7 @@ use crate::model::config::Config;
 use crate::model::kinds::Action;
 use crate::model::observed::Drawn;
 use crate::model::schedule::{Call, Moment, Schedule};
-use crate::runner::settings::Shard;
+use crate::runner::settings::{Shard, WarmStarts};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::points::{Content, Point, Ranker};
 use crate::search::shared::trace::{Start, Trace};
@@ -63,6 +63,7 @@ fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<
         seed: 0,
         budget,
         shard,
+        warm_starts: WarmStarts::Off,
         durations: Durations::of(&Config::default()),
         keeps_going: false,
         real_time_limit: None,
