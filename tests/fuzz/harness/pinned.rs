@@ -2,11 +2,14 @@
 
 #![no_main]
 
+#[allow(dead_code, reason = "the target needs only the text form")]
+#[path = "../../../harness/cluster/src/model/inputs.rs"]
+mod inputs;
 #[allow(dead_code, reason = "the target needs only the words")]
 #[path = "../../../harness/cluster/src/model/kinds.rs"]
 mod kinds;
 #[allow(dead_code, reason = "the target needs only the text form")]
-#[path = "../../../harness/cluster/src/model/schedule.rs"]
+#[path = "../../../harness/cluster/src/model/schedule/mod.rs"]
 mod schedule;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

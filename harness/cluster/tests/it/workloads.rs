@@ -138,7 +138,9 @@ fn inputs_shrink_without_chaos_also_if_the_first_one_fails() {
 #[test]
 fn input_depends_only_on_the_seed_and_its_name() {
     let draw = |names: &'static [&str]| {
-        let test = async |sim: Sim| Ok(names.iter().map(|it| sim.input(it, any::<u64>())).last());
+        let test = async |sim: Sim| {
+            Ok(Vec::from_iter(names.iter().map(|it| sim.input(it, any::<u64>()))).pop())
+        };
         Vec::from_iter(sim().sweep(0..2, test).into_iter().map(|run| run.value))
     };
     assert_eq!(draw(&["a"]), draw(&["b", "a"]));
