@@ -55,8 +55,20 @@ impl Error {
         let snippet =
             Snippet::source(text.as_ref()).line_start(first_line).path(&self.file).annotation(mark);
         let help = self.help.iter().map(|help| Level::HELP.message(help));
-        let report = [Level::ERROR.primary_title(title).element(snippet).elements(help)];
+        let snippet = Some(snippet).filter(|_| !self.is_in_secret());
+        let report = [Level::ERROR.primary_title(title).elements(snippet).elements(help)];
         format!("{}\n", Renderer::styled().render(&report))
+    }
+
+    /// Whether the mistake is in a manifest of a Secret, whose lines must stay out of CI logs. The manifest can be
+    /// invalid YAML, so this looks only at its text.
+    fn is_in_secret(&self) -> bool {
+        const BOUNDARIES: [&str; 3] = ["\n---", "\"\"\"", "'''"];
+        let (before, after) = self.text.split_at(self.span.start);
+        let start = BOUNDARIES.iter().filter_map(|mark| before.rfind(mark)).max().unwrap_or(0);
+        let length = BOUNDARIES.iter().filter_map(|mark| after.find(mark)).min();
+        let document = &self.text[start..before.len() + length.unwrap_or(after.len())];
+        document.replace([' ', '\t', '"', '\''], "").contains("kind:Secret")
     }
 
     /// Returns the text to quote, the number of its first line, and the position of the mistake in
@@ -136,4 +148,21 @@ impl Problem {
 
 fn boundary(text: &str, at: usize) -> usize {
     (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
+}
+
+#[test]
+fn line_of_a_secret_is_not_quoted() {
+    let secret = "kind: Secret\ndata: {a: hush}\n";
+    for (text, is_quoted) in [
+        (secret.to_owned(), false),
+        ("data:\n  a: @hush\nkind: 'Secret'\n".to_owned(), false),
+        (r#"{"items": [{"kind": "Secret", "data": {"a": "hush"}}]}"#.to_owned(), false),
+        (format!("manifests = '''\nkind: Service\n---\n{secret}'''"), false),
+        ("kind: Secret\n---\nkind: ConfigMap\ndata: {a: hush}\n".to_owned(), true),
+        ("manifests = '''\nkind: Secret\n'''\ntitle = hush".to_owned(), true),
+    ] {
+        let start = text.find("hush").expect("the value");
+        let page = problem(start..start + 4, "wrong").into_error("a", &text).render();
+        assert_eq!(page.contains("hush"), is_quoted, "{page}");
+    }
 }

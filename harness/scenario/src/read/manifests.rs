@@ -235,7 +235,8 @@ fn locate(resource: &Resource, mut object: Value) -> Option<(String, String)> {
         };
         if let Some(why) = error_with(&object, &pointer, &empty) {
             let path = path.trim_start_matches('.');
-            let shown = if value == empty { format!(" is {value}") } else { String::new() };
+            let is_shown = value == empty && resource.kind != "Secret";
+            let shown = if is_shown { format!(" is {value}") } else { String::new() };
             let why = match why.contains("quantities must match") {
                 true => "expected a quantity such as 500m, 300Mi or 300M".to_owned(),
                 false => why,
