@@ -48,7 +48,7 @@ fn service_that_selects_only_the_new_pods_fails_until_it_is_accepted() {
         shop.folder.write("shop.toml", &format!("{scenario}{table}"));
     };
     accept("2s");
-    assert!(words(&compare(&shop, "", 1).0).contains("covers no regression"));
+    assert!(words(&compare(&shop, "", 1).0).contains("does not cover the whole regression"));
     accept("30s");
     let (page, _) = compare(&shop, "--markdown comment.md", 0);
     assert!(page.contains("1 regression accepted") && page.contains(" 0 new runs"), "{page}");
@@ -89,6 +89,36 @@ fn immutable_fields_fail_but_what_kubectl_accepts_does_not() {
     );
     assert!(words(&page).contains("field is immutable"), "{page}");
     assert_eq!(page.matches("to accept").count(), 3, "{page}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn accepting_a_rejected_object_does_not_accept_its_outage() {
+    let mut web = deployment("web", 1);
+    let shop = application(&web, &["web"]);
+    web[0]["spec"]["template"]["metadata"]["labels"]["track"] = json!("stable");
+    web[0]["spec"]["selector"]["matchLabels"]["track"] = json!("stable");
+    web[1]["spec"]["selector"]["track"] = json!("stable");
+    shop.change(&web, &["web"]);
+    let table = "[[accept]]\nexperiment = 'deploy'\nrejected = 'deployment/web'\nreason = 'Known'";
+    shop.folder.write("shop.toml", &(shop.folder.read("shop.toml") + table));
+    let page = words(&compare(&shop, "", 1).0);
+    assert!(page.contains("s lost; the service never came back"), "{page}");
+    assert!(page.contains("does not cover the whole regression"), "{page}");
+}
+
+#[test]
+fn invalid_secret_is_reported_without_its_values() {
+    let shop = application(&deployment("web", 1), &["web"]);
+    for (field, value) in [("data", json!("hush!4711")), ("stringData", json!(4711))] {
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "keys" }, field: { "a": value } });
+        shop.change(&[deployment("web", 1), vec![secret]].concat(), &["web"]);
+        let page = shop.folder.output("check shop.toml", 2);
+        assert!(
+            page.contains(&format!("secret/keys: {field}.a")) && !page.contains("4711"),
+            "{page}"
+        );
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use harness_scenario::lists::distinct;
 use harness_scenario::{Acceptance, AcceptedResult, Operation, Scenario, Source};
@@ -24,7 +25,7 @@ pub struct Comparison {
     pub other_changes: Vec<Change>,
     /// Data losses, which no experiment measures, and assumptions about volumes.
     pub warnings: Vec<String>,
-    /// A sentence on each `[[accept]]` that covers no regression.
+    /// A sentence on each `[[accept]]` that makes nothing pass.
     pub unused_acceptances: Vec<String>,
 }
 
@@ -188,12 +189,17 @@ impl Comparison {
             }
         }
         for unused in acceptances.iter().filter(|acceptance| !used.contains(acceptance)) {
-            let workload =
-                unused.workload.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
-            self.unused_acceptances.push(format!(
-                "the [[accept]] for `{}`{workload} covers no regression. Remove it, or it can hide a later one",
-                unused.operation.name()
-            ));
+            let Acceptance { operation, workload, .. } = unused;
+            let owners = self.workloads.iter().filter(|own| Some(&own.name) == workload.as_ref());
+            let mut contrasts = self.deploy.iter().chain(owners.flat_map(|own| &own.experiments));
+            let is_worse = contrasts.any(|own| own.operation == *operation && own.is_worse);
+            let advice = match is_worse {
+                true => "does not cover the whole regression. Compare it with the rows `to accept`",
+                false => "covers no regression. Remove it, or it can hide a later one",
+            };
+            let workload = workload.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
+            self.unused_acceptances
+                .push(format!("the [[accept]] for `{}`{workload} {advice}", operation.name()));
         }
     }
 }
@@ -211,6 +217,23 @@ impl Contrast {
             && (self.unmeasured.is_some() || self.before.blocked.is_some())
     }
 
+    /// Returns what has to be accepted if it is worse. Accepting a failed operation does not accept its outage.
+    pub fn regressions(&self) -> Vec<AcceptedResult> {
+        let mut all = Vec::from_iter(self.newly_rejected().cloned().map(AcceptedResult::Rejected));
+        if all.is_empty() && self.after.blocked.is_some() {
+            all.push(AcceptedResult::Stuck);
+        }
+        if all.is_empty() || self.exceeds_margin() {
+            all.push(AcceptedResult::Loss(Duration::from_secs_f64(self.after.loss)));
+        }
+        all
+    }
+
+    /// Returns whether the mean loss has grown by the margin.
+    pub fn exceeds_margin(&self) -> bool {
+        self.after.loss - self.before.loss >= self.margin
+    }
+
     /// Returns the acceptances that make it pass.
     fn accept<'a>(
         &mut self,
@@ -220,16 +243,7 @@ impl Contrast {
         let own = all
             .iter()
             .filter(|own| own.operation == self.operation && own.workload.as_ref() == workload);
-        let mut needed =
-            Vec::from_iter(self.newly_rejected().cloned().map(AcceptedResult::Rejected));
-        if needed.is_empty() {
-            let loss = std::time::Duration::from_secs_f64(self.after.loss);
-            needed.push(if self.after.blocked.is_some() {
-                AcceptedResult::Stuck
-            } else {
-                AcceptedResult::Loss(loss)
-            });
-        }
+        let needed = self.regressions();
         let covering = needed.iter().map(|result| own.clone().find(|own| own.limit.covers(result)));
         let covering = covering
             .collect::<Option<Vec<_>>>()

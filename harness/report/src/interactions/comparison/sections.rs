@@ -3,6 +3,7 @@
 use harness_explore::interactions::comparison::{
     Change, ComparedWorkload, Comparison, Contrast, Verdict,
 };
+use harness_scenario::AcceptedResult;
 use harness_scenario::lists::{distinct, group_by, shorten};
 
 use crate::interactions::finding::Row;
@@ -127,6 +128,10 @@ fn result(contrast: &Contrast) -> Row {
         (Some(_), None, None) => format!("now finishes, with {} s lost", amount(after.loss)),
         (None, None, None) => losses(contrast),
     };
+    if after.blocked.is_some() && contrast.exceeds_margin() {
+        text += &format!("; {} s lost", amount(after.loss));
+        text.extend(after.stays_down.then_some("; the service never came back"));
+    }
     if let Some(reason) = &contrast.accepted {
         text += &format!(". Accepted: {reason}");
     }
@@ -161,8 +166,7 @@ fn judgement(contrast: &Contrast) -> Option<String> {
     let lossy = after.losses.iter().filter(|loss| **loss > 0.0).count();
     let seeds = counted(after.losses.len(), "seed");
     let margin = amount(contrast.margin);
-    let is_large = after.loss - before.loss >= contrast.margin;
-    Some(match (counts, is_large) {
+    Some(match (counts, contrast.exceeds_margin()) {
         _ if after.loss <= before.loss || after.has_violation => return None,
         (true, true) => format!("That exceeds the margin of {margin} s"),
         (true, false) => {
@@ -208,17 +212,15 @@ fn next_steps(contrasts: &[Contrast], workload: Option<&str>) -> Vec<Row> {
 
 /// Returns the key of each `[[accept]]` that a regression needs.
 fn limits(contrast: &Contrast) -> Vec<String> {
-    let rejected = contrast.newly_rejected().map(|object| format!("rejected = {object:?}"));
-    let rejected = Vec::from_iter(rejected);
-    if !rejected.is_empty() {
-        return rejected;
-    }
-    let limit = match contrast.after.blocked {
-        Some(_) => "stuck".to_owned(),
+    let key = |result| match result {
+        AcceptedResult::Rejected(object) => format!("rejected = {object:?}"),
+        AcceptedResult::Stuck => r#"up-to = "stuck""#.to_owned(),
         // It leaves room for other seeds.
-        None => format!("{}s", (contrast.after.loss + contrast.margin).ceil()),
+        AcceptedResult::Loss(loss) => {
+            format!(r#"up-to = "{}s""#, (loss.as_secs_f64() + contrast.margin).ceil())
+        }
     };
-    vec![format!("up-to = {limit:?}")]
+    contrast.regressions().into_iter().map(key).collect()
 }
 
 /// Lists the tested changes up to a limit, and then all untested ones.

@@ -98,7 +98,8 @@ fn junit(comparison: &Comparison, seconds: f64) -> String {
             Case::passed(&name, &text)
         });
     }
-    for workload in &comparison.workloads {
+    // Broken manifests leave no result for any workload.
+    for workload in comparison.workloads.iter().filter(|_| comparison.broken.is_none()) {
         let name = format!("{}: workload {}", comparison.scenario, workload.name);
         let text = render::plain_workload(workload);
         let first_line = text.lines().next().unwrap_or_default();
