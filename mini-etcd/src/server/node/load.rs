@@ -12,12 +12,16 @@ use crate::server::{Config, Costs};
 
 /// A member that stays overloaded reports that so often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// A single long wait is a burst. Overload needs another one at most this long before it.
+const BURST_GAP: Duration = Duration::from_secs(1);
 
 pub(crate) struct Load {
     env: Env,
     costs: Costs,
     /// A longer wait is reported. etcd also allows two heartbeat intervals.
     tolerance: Duration,
+    /// The end of the last such wait.
+    late: Option<Instant>,
     reported: Option<Instant>,
 }
 
@@ -28,6 +32,7 @@ impl Load {
             env: env.clone(),
             costs: config.costs,
             tolerance: 2 * config.heartbeat,
+            late: None,
             reported: None,
         })
     }
@@ -50,8 +55,12 @@ impl Load {
 
     fn report(&mut self, began: Instant, resource: &str) {
         let waited = began.elapsed();
-        if waited > self.tolerance && self.reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL)
-        {
+        if waited <= self.tolerance {
+            return;
+        }
+        let is_sustained =
+            self.late.replace(Instant::now()).is_some_and(|end| began <= end + BURST_GAP);
+        if is_sustained && self.reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
             self.reported = Some(Instant::now());
             let millis = waited.as_millis() as u64;
             tracing::info!(

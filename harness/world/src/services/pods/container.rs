@@ -270,11 +270,9 @@ impl Container {
 
     /// Reports that the pod has ejected one of a callee's pods.
     pub fn report_ejection(&self, callee: &str, time: Duration) {
-        if self.throttle.admit(&format!("{PODS_EJECTED}/{callee}")).is_some() {
-            let (kind, caller, seconds) = (PODS_EJECTED, &self.service, time.as_secs());
-            let text = format!("{caller} ejects a failing pod of {callee} for {seconds} s");
-            tracing::info!(kind, service = callee, "{text}");
-        }
+        let (kind, caller, seconds) = (PODS_EJECTED, &self.service, time.as_secs());
+        let text = format!("{caller} ejects a failing pod of {callee} for {seconds} s");
+        tracing::info!(kind, service = callee, "{text}");
     }
 
     /// Returns the CPU time that it has used.
