@@ -78,5 +78,8 @@ fn ejection_turns_a_surge_into_an_outage() {
 #[ignore = "slow"]
 fn late_machines_and_a_wave_of_runs_overload_etcd() {
     check_pair("trigger-2026", "etcd is overloaded");
-    prints(&["run", &path("trigger-2026")], &["became leader at term", "could not renew its lease"]);
+    prints(
+        &["run", &path("trigger-2026")],
+        &["became leader at term", "could not renew its lease"],
+    );
 }

@@ -4,9 +4,9 @@
 //! either: new nodes let pending pods start, and those overload the apiservers. One run suppresses
 //! each kind of reaction that the story still lacks.
 
+use super::Experiments;
 use super::failure::{Failure, shrinks_in};
 use super::findings::Findings;
-use super::Experiments;
 use super::variant::{share_switch, suppress};
 use crate::runs::RunSummary;
 use harness_scenario::lists::distinct;

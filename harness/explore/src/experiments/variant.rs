@@ -49,7 +49,9 @@ fn switch<'a>(on: &Experiments<'a>, state: &State) -> Option<Switch<'a>> {
         StateKind::PodsEjected => Switch::Ejection,
         StateKind::NodeAdded => Switch::Nodes("spare", "0"),
         StateKind::NodeRecreated => Switch::Nodes("repair-after", "none"),
-        StateKind::Autoscaled => Switch::Manifests(without_autoscaler(&on.scenario, &state.subject)),
+        StateKind::Autoscaled => {
+            Switch::Manifests(without_autoscaler(&on.scenario, &state.subject))
+        }
         StateKind::ProbeKills => Switch::Manifests(without("livenessProbe")?),
         StateKind::NotReady => Switch::Manifests(without("readinessProbe")?),
         StateKind::RuleTriggered => {

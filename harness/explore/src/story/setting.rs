@@ -1,50 +1,74 @@
 //! Names the scenario key or the manifest field that a factor sets.
 
+use harness_scenario::lists::distinct;
+
 /// A longer value is left out, and the factor's name stands for it.
 const VALUE_MAX: usize = 60;
 
-/// Describes the first key that has a factor in braces, at a level: `api-grace = none for dns`.
+/// A text that has a factor in braces.
+struct Use<'t> {
+    /// `None` for an item of a list.
+    key: Option<&'t str>,
+    text: &'t str,
+    /// What its table describes.
+    owner: &'t str,
+}
+
+/// Describes what a factor sets at a level: `api-grace = none for dns`. Returns `None` unless one key and one value
+/// describe all of its uses, because a part of them need not have the same effect.
 pub(super) fn describe(source: &str, factor: &str, level: &str) -> Option<String> {
     let (braces, file) = (format!("{{{factor}}}"), source.parse().ok()?);
-    let (mut key, mut value, mut owner) = find(&file, &braces, "")?;
-    if ["manifests", "manifest", "patch"].contains(&key) && value.contains(':') {
-        let document = value.split("\n---").find(|it| it.contains(&braces))?;
-        owner = object_name(document).filter(|_| key != "patch").unwrap_or(owner);
-        (key, value) = field(document, &braces)?;
+    let (mut settings, mut owners) = (Vec::new(), Vec::new());
+    for Use { key, text, owner } in uses(&file, &braces, "") {
+        let key = key?;
+        if ["manifests", "manifest", "patch"].contains(&key) && text.contains(':') {
+            for document in text.split("\n---").filter(|it| it.contains(&braces)) {
+                let is_single = document.matches(&braces).count() == 1;
+                settings.push(field(document, &braces).filter(|_| is_single)?);
+                owners.push(object_name(document).filter(|_| key != "patch").unwrap_or(owner));
+            }
+        } else {
+            settings.push((key, text));
+            owners.push(owner);
+        }
     }
-    let owner = if owner.is_empty() { String::new() } else { format!(" for {owner}") };
+    let [(key, value)] = distinct(settings)[..] else { return None };
+    let owner = match distinct(owners)[..] {
+        [""] => String::new(),
+        [one] => format!(" for {one}"),
+        [one, other] if !one.is_empty() && !other.is_empty() => format!(" for {one} and {other}"),
+        _ => return None,
+    };
     let value = value.replace(&braces, level);
     (value.len() <= VALUE_MAX && !value.contains('\n')).then(|| format!("{key} = {value}{owner}"))
 }
 
-/// Returns the first key whose text has `braces`, that text, and what its table describes.
-fn find<'t>(
-    table: &'t toml::Table,
-    braces: &str,
-    owner: &'t str,
-) -> Option<(&'t str, &'t str, &'t str)> {
+fn uses<'t>(table: &'t toml::Table, braces: &str, owner: &'t str) -> Vec<Use<'t>> {
     let text = |key: &str| table.get(key)?.as_str();
     let owner = match ["service", "name", "object", "action"].into_iter().find_map(text) {
         Some("configure-control-plane") => "the control plane",
         named => named.unwrap_or(owner),
     };
-    let mut keys = table.iter().filter(|(key, _)| !["doc", "summary"].contains(&key.as_str()));
-    keys.find_map(|(key, value)| {
+    let mut found = Vec::new();
+    for (key, value) in table.iter().filter(|(key, _)| !["doc", "summary"].contains(&key.as_str()))
+    {
         let inner = match key.as_str() {
             "control-plane" => "the control plane",
             "users" => "the users",
             "nodes" => "the workers",
             _ => owner,
         };
-        match value {
-            toml::Value::String(text) if text.contains(braces) => Some((&**key, &**text, owner)),
-            toml::Value::Table(table) => find(table, braces, inner),
-            toml::Value::Array(all) => {
-                all.iter().find_map(|it| find(it.as_table()?, braces, inner))
+        for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+            match item {
+                toml::Value::String(text) if text.contains(braces) => {
+                    found.push(Use { key: value.is_str().then_some(key), text, owner });
+                }
+                toml::Value::Table(table) => found.extend(uses(table, braces, inner)),
+                _ => {}
             }
-            _ => None,
         }
-    })
+    }
+    found
 }
 
 /// Returns the YAML key whose scalar has `braces`, and that scalar. With its placeholders the
@@ -90,6 +114,13 @@ mod tests {
                 Some("memory = 3Mi for deployment/web"),
             ),
             ("service = [{ name = 'dns', api-grace = '{n}s' }]", Some("api-grace = 3s for dns")),
+            (
+                "service = [{ name = 'a', delay = '{n}s' }, { name = 'b', delay = '{n}s' }]",
+                Some("delay = 3s for a and b"),
+            ),
+            ("service = [{ name = 'a', delay = '{n}s', retries = '{n}' }]", None),
+            ("service = [{ name = 'a', retries = '{n}', calls = ['db-{n}'] }]", None),
+            ("manifests = '''\nspec:\n  replicas: {n}\n  minReadySeconds: {n}\n'''", None),
             ("manifests = '''\nargs:\n  - --workers={n}\n'''", None),
             ("file = [{ text = \"import time\\ntime.sleep({n})\" }]", None),
         ] {
