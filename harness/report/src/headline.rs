@@ -92,6 +92,14 @@ fn is_mixed(run: &RunSummary) -> bool {
 /// Returns the lines that follow the title.
 pub(crate) fn summary(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let mut lines = outages(scenario, run);
+    let uncounted = scenario.workload.journeys.iter().filter(|journey| !journey.mesh);
+    let uncounted = Vec::from_iter(uncounted.map(|journey| &*journey.name));
+    if run.severity == Severity::Total
+        && !uncounted.is_empty()
+        && let Some(last) = lines.last_mut()
+    {
+        *last += &format!("; “total” does not count {}", uncounted.join(", "));
+    }
     if lines.is_empty() || !run.violations.is_empty() {
         lines.extend(losses(scenario, run));
     }

@@ -85,11 +85,6 @@ pub(crate) fn timeline(
     if (0..lines.len()).any(|n| !distant_causes(&lines, n).is_empty()) {
         legend.push("[A] labels a cause · (from A): caused by A · (with A): also by A".into());
     }
-    let uncounted = scenario.workload.journeys.iter().filter(|journey| !journey.mesh);
-    let uncounted = Vec::from_iter(uncounted.map(|journey| &*journey.name));
-    if run.severity == Severity::Total && !uncounted.is_empty() {
-        legend.push(format!("“total” does not count {}", uncounted.join(", ")));
-    }
     Timeline { legend: legend.join(" · "), items: items(scenario, run, &lines, &headings) }
 }
 

@@ -69,10 +69,6 @@ pub fn replay_screen(scenario: &Scenario, outcome: &Outcome) -> String {
     }
     let next = escape::terminal(&next_command(scenario, outcome));
     let _ = writeln!(page, "  {}{next}", paint(Paint::HEAD, &format!("{:12}", "next")));
-    if let Some(arguments) = shorter_explanation(scenario, outcome) {
-        let _ = writeln!(page, "{:14}this incident, shortened for repeated runs", "");
-        let _ = writeln!(page, "{:14}in a checkout: cargo run -- {arguments}", "");
-    }
     let more = match outcome.assumptions.len() {
         0 => "--verbose prints the timeline and metrics".to_owned(),
         count => format!(
@@ -181,7 +177,7 @@ fn shorter_explanation(scenario: &Scenario, outcome: &Outcome) -> Option<String>
 /// Suggests `explain` if it has something to test and accepts the run, and otherwise the report.
 fn next_command(scenario: &Scenario, outcome: &Outcome) -> String {
     if let Some(arguments) = shorter_explanation(scenario, outcome) {
-        return format!("anatomy {arguments}");
+        return format!("anatomy {arguments}  # this incident, shortened");
     }
     let has_failed = outcome.severity != Severity::Ok || !outcome.violations.is_empty();
     let can_vary = scenario.acts.iter().any(|act| !act.steps.is_empty())

@@ -69,11 +69,10 @@ fn overview_has_a_headline_a_curve_phases_and_a_bracket_per_loop() {
         (lines[n].in_loop, lines[n].basis) = (true, Basis::Tested);
     }
     let expected = "\
-TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min)
+TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min); “total” does not count card-payment
   success                  ╷14:11:20   failed
   current-payment  ████████▁▁▁▁▁▁████  60 of 180
-  journey: one kind of request · [A] labels a cause · (from A): caused by A · (with A): also by A ·
-  “total” does not count card-payment
+  journey: one kind of request · [A] labels a cause · (from A): caused by A · (with A): also by A
   14:10:10   [A] a surge begins
   14:11:14 ✓ └→ web retries      ◄─┐ loop
   14:11:15      ├→ web is killed   │

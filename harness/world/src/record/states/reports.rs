@@ -197,7 +197,7 @@ impl Run<'_> {
                     let mut fact = self.lasting(kind, MESH, (at, event), &[NAMER_READY]);
                     if is_null {
                         let null = self.add_null(field(event, "namespace"), at);
-                        fact = fact.detail("NullPointerException parsing null").after(null);
+                        fact = fact.detail("NullPointerException on null").after(null);
                         fact.causes.extend(self.watch_closer(at, event));
                     }
                     self.facts.add(fact);
