@@ -127,7 +127,7 @@ fn recovery_is_partial_while_a_journey_still_fails() {
     let acts = outcome(&[(0, 300)], 0..0).acts;
     let record = RunRecord { samples, acts, ..RunRecord::default() };
     let page = top(&Outcome::of(&fixtures::request(), record), &[]);
-    let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20\n";
+    let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20; ";
     assert!(page.starts_with(headline), "{page}");
     assert!(page.contains("TOTAL OUTAGE\nPARTLY RECOVERED\nRECOVERED at 14:14:20\n"), "{page}");
 }
@@ -276,7 +276,10 @@ fn explanation_keeps_warnings_requested_sections_and_lines_for_scripts() {
 fn next_command_is_one_that_accepts_the_run() {
     let scenario = fixtures::request().scenario;
     let mut failed = outcome(&[(0, 60)], 10..20);
-    assert_eq!(next_command(&scenario, &failed), "anatomy explain monzo-2017-short --seed 7");
+    assert_eq!(
+        next_command(&scenario, &failed),
+        "anatomy explain monzo-2017-short --seed 7  # this incident, shortened"
+    );
     let change = harness_scenario::recipe::Change::parse(&scenario, "14:20=mesh-restart:off");
     failed.settings =
         failed.settings.then(&scenario, &change.expect("a change")).expect("a recipe");
