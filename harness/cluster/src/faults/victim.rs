@@ -109,6 +109,15 @@ impl Victim {
 
     pub fn inject(self, injection: Injection) -> Undo {
         timeline().mark_fault();
+        units().restarts.on_fault_start();
+        let undo = self.begin(injection);
+        Box::new(move || {
+            units().restarts.on_fault_end();
+            undo();
+        })
+    }
+
+    fn begin(self, injection: Injection) -> Undo {
         let Injection { action, peer, request, message, delay, loss_rate, skew_seconds } =
             injection;
         let peer = || peer.expect("a partial partition has a peer");

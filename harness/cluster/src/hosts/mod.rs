@@ -5,7 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | `machines`, `services` | the hosts, and what Kubernetes adds to them |
-//! | `disk_errors`, `user_code`, `unit`, `units` | the programs, and their supervision |
+//! | `disk_errors`, `user_code`, `unit`, `restarts`, `units` | the programs, and their supervision |
 //! | `target` | selects hosts and programs by name |
 //! | `names`, `variables` | DNS and the environment |
 //! | `system`, `net` | serve unchanged code, and code that uses an `Env` |
@@ -18,6 +18,7 @@ pub(crate) mod launch;
 pub(crate) mod machines;
 pub(crate) mod names;
 pub(crate) mod net;
+pub(crate) mod restarts;
 pub(crate) mod services;
 pub(crate) mod system;
 pub(crate) mod target;

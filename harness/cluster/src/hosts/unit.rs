@@ -19,7 +19,7 @@ pub(crate) struct Unit {
     pub is_stopping: Cell<bool>,
     /// Whether the latest process has returned an error after a fault had failed a call on its disk.
     pub(super) has_met_disk_error: Cell<bool>,
-    /// The longest wait for its disk before the next start.
+    /// The longest wait for the end of a fault before the next start.
     pub(super) patience: Cell<Duration>,
     pub(super) process: RefCell<Process>,
     /// `None` for a client, which runs once, and for a pod, which its kubelet restarts.

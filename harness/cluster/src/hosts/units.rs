@@ -3,22 +3,18 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 use harness_sim::{Exit, Process, ProcessId};
 use send_wrapper::SendWrapper;
-use tokio::time::sleep;
 
-use super::disk_errors;
 use super::machines::machines;
+use super::restarts::Restarts;
 use super::unit::Unit;
 use super::user_code::user_code;
 use crate::model::naming::process_label;
 use crate::model::pod::Mount;
 use crate::state::report::{fail, report};
 use crate::state::{self, world};
-
-const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Units {
@@ -28,6 +24,7 @@ pub(crate) struct Units {
     by_process: RefCell<BTreeMap<ProcessId, Rc<Unit>>>,
     /// The names that were passed to [`Sim::restart_on_error`](crate::Sim::restart_on_error).
     restarted: RefCell<Vec<String>>,
+    pub restarts: Restarts,
     /// The mounts of all pods so far.
     pub(super) mounts: Rc<RefCell<Vec<Mount>>>,
 }
@@ -166,7 +163,7 @@ async fn await_exit(process: Process) {
                 report().note(format!("{} exited: {error}", unit.label()));
             }
             if units().restarts(&unit) {
-                delay_restart(&unit).await;
+                units().restarts.delay(&unit).await;
                 if unit.process().id == process.id && !unit.is_stopping.get() {
                     units().relaunch(&unit);
                 }
@@ -179,15 +176,4 @@ async fn await_exit(process: Process) {
         Exit::Unsupported(why) => fail(format!("{label}: {why}")),
         Exit::Returned(Ok(())) | Exit::Killed | Exit::PowerLost => {}
     }
-}
-
-/// Each start can cost a recovery, so a unit waits ever longer while its disk stays broken.
-async fn delay_restart(unit: &Unit) {
-    let mut waited = Duration::ZERO;
-    while waited.is_zero() || (waited < unit.patience.get() && disk_errors::is_broken(&unit.host)) {
-        sleep(RESTART_DELAY).await;
-        waited += RESTART_DELAY;
-    }
-    let is_broken = disk_errors::is_broken(&unit.host);
-    unit.patience.set(if is_broken { waited * 4 } else { Duration::ZERO });
 }

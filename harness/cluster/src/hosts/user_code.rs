@@ -45,9 +45,13 @@ impl UserCode {
         self.envs.borrow().contains_key(&process)
     }
 
+    pub(super) fn drives_program(&self, process: ProcessId) -> bool {
+        self.drivers.borrow().contains(&process)
+    }
+
     /// Returns whether a process shares its statics with the test.
     pub(super) fn shares_memory(&self, process: ProcessId) -> bool {
-        self.runs_in(process) && !self.drivers.borrow().contains(&process)
+        self.runs_in(process) && !self.drives_program(process)
     }
 
     pub fn test(&self) -> Option<ProcessId> {

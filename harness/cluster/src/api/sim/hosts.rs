@@ -80,7 +80,8 @@ impl Sim {
     /// unless it ends a real program. So does a crash, such as a segmentation fault.
     ///
     /// `name` is a host, a Service or an image, and can be added later. A host starts again after one
-    /// second, and a pod after its kubelet's back-off.
+    /// second, and a pod after its kubelet's back-off. A real program that keeps failing during a fault of
+    /// [`chaos`](Self::chaos) waits four times as long each time, but starts within a second of that fault's end.
     pub fn restart_on_error(self, name: &str) {
         units().restart_on_error(name);
     }
