@@ -124,6 +124,23 @@ fn postgres_and_an_open_connection_recover_as_in_a_cold_run() {
 }
 
 #[test]
+fn most_random_schedules_are_warm_and_some_have_another_seed() {
+    require!();
+    verify(|| {
+        // There are few single faults, so most of the budget goes to random schedules.
+        let search = sim().budget(60).search(async |sim| {
+            sim.program("app", shell("sleep 999"));
+            sleep(secs(1)).await;
+            sim.chaos("app", &[Chaos::Pause]);
+            sleep(secs(1)).await;
+            sim.sometimes("another seed", sim.seed() != 0);
+            Ok(())
+        });
+        assert_warm(&search, 45);
+    });
+}
+
+#[test]
 fn input_before_chaos_gets_its_own_snapshot() {
     require!();
     verify(|| {

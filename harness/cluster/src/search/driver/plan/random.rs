@@ -1,9 +1,10 @@
-//! Plans the runs that use other seeds.
+//! Plans the random schedules, and the runs that use other seeds.
 
 use std::time::Duration;
 
 use harness_env::Rng;
 
+use super::inputs;
 use crate::model::inputs::Inputs;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
@@ -11,8 +12,11 @@ use crate::search::shared::durations::{Durations, is_instant, whole_millis};
 use crate::search::shared::trace::Trace;
 
 const RANDOM_FAULTS_MAX: u64 = 6;
+/// With real programs, one random schedule in this many has another seed, because that has to boot them again.
+/// The number is odd, so that those schedules also alternate between new inputs and the baseline's.
+const SEED_PERIOD: u64 = 5;
 
-/// Draws a schedule for another seed. Its run has similar points, although not exactly the same ones.
+/// Draws a schedule. With another seed, its run has similar points, although not exactly the same ones.
 pub(crate) fn schedule(
     base: &Schedule,
     baseline: &Trace,
@@ -48,6 +52,17 @@ pub(crate) fn schedule(
         faults.push(Fault { peer, ..Fault::new(action, point.victim.clone(), moment, duration) });
     }
     let has_power_loss = faults.iter().any(|fault| fault.action == Action::PowerOff);
+    // Half of them draw new inputs from their seed.
+    let keeps_inputs = seed.is_multiple_of(2);
+    if let Some(beginning) = baseline.beginning
+        && !seed.is_multiple_of(SEED_PERIOD)
+    {
+        let damage = rng.pick(&Damage::ALL).copied().filter(|_| has_power_loss);
+        let can_draw = !baseline.observed.inputs.is_empty() && !beginning.has_inputs;
+        let base =
+            if can_draw && !keeps_inputs { inputs::with_seed(base, seed) } else { base.clone() };
+        return Schedule { faults, damage, ..base };
+    }
     Schedule {
         faults,
         splits_reads: rng.chance(0.3),
@@ -55,8 +70,7 @@ pub(crate) fn schedule(
         // The seed itself can choose each other damage.
         damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),
-        // Half of them draw new inputs from their seed.
-        inputs: if seed.is_multiple_of(2) { base.inputs.clone() } else { Inputs::default() },
+        inputs: if keeps_inputs { base.inputs.clone() } else { Inputs::default() },
     }
 }
 
