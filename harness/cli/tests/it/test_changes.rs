@@ -156,7 +156,14 @@ fn installation_that_repeats_an_error_is_neither_a_reference_nor_coverage() {
     }
     for change in ["set-field", "remove-field"] {
         follow("needs_secret", &format!("--mutate --replay '{change}@Farm/one .spec.secretPath'"))
-            .assert(0, &["does not work in a fresh installation", "no Secret /anatomy-a"]);
+            .assert(
+                1,
+                &[
+                    "nothing was tested",
+                    "does not work in a fresh installation",
+                    "no Secret /anatomy-a",
+                ],
+            );
     }
 }
 
