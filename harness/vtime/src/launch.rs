@@ -25,6 +25,7 @@ use crate::kernel::{self, Plan, Spawned, Stage};
 use crate::loopback::Loopback;
 use crate::output::{self, Forward, Forwarding, Output};
 use crate::points::Points;
+use crate::python::Compiler;
 use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings};
 use crate::vdso::Patch;
 
@@ -76,6 +77,7 @@ pub struct Launch {
     disk: Option<Disk>,
     points: Points,
     recorder: Option<Recorder>,
+    compiler: Option<Compiler>,
 }
 
 /// The standard input of a program without [`Launch::streams`].
@@ -116,6 +118,7 @@ impl Launch {
             keeps_output: false,
             label: None,
             recorder: None,
+            compiler: None,
             forward: None,
             permission_hint: None,
             is_shuffled: false,
@@ -267,6 +270,12 @@ impl Launch {
     /// Tells `recorder` which files of this machine the program uses.
     pub fn record_inputs(&mut self, recorder: Recorder) -> &mut Self {
         self.recorder = Some(recorder);
+        self
+    }
+
+    /// Gives Python the bytecode that its installed modules lack.
+    pub fn bytecode_from(&mut self, compiler: Compiler) -> &mut Self {
+        self.compiler = Some(compiler);
         self
     }
 
@@ -454,6 +463,7 @@ impl Launch {
             is_watched: self.is_watched,
             disk: self.disk,
             points: self.points,
+            compiler: self.compiler,
         };
         let scheduler = Scheduler::new(listener, pid, life.pidfd.clone(), settings)?;
         let scheduler = Arc::new(Lock::new(scheduler));

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 
 use super::Program;
+use super::bytecode::compile_once;
 use super::container::Executable;
 use super::drives::{Drive, HostRoot, programs};
 use super::exec::Request;
@@ -145,7 +146,7 @@ impl Execution<'_> {
             launch.env(name, value);
         }
         launch.address(env.ip()).seed(env.rng("seed").bits());
-        launch.busy_limit(config().cpu_limit).watch();
+        launch.busy_limit(config().cpu_limit).watch().bytecode_from(compile_once);
         if matches!(purpose, Purpose::Output) {
             launch.keep_output();
         }

@@ -8,9 +8,11 @@
 //! * `exec` passes the commands of probes and hooks to the driver of a pod.
 //! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
-//! * `container` and `prepared` work outside the run: they start processes, and cache prepared disks.
+//! * `container`, `prepared` and `bytecode` work outside the run: they start processes, and cache prepared disks and
+//!   compiled Python modules.
 
 pub(crate) mod assertions;
+mod bytecode;
 mod container;
 mod driver;
 pub(crate) mod drives;

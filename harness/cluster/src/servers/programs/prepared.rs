@@ -190,7 +190,7 @@ impl Invocation {
 }
 
 /// A test binary is in `target/PROFILE/deps`, so `cargo clean` empties the default.
-fn cache_directory() -> io::Result<PathBuf> {
+pub(super) fn cache_directory() -> io::Result<PathBuf> {
     match std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty()) {
         Some(path) => Ok(path.into()),
         None => Ok(std::env::current_exe()?.with_file_name("anatomy-disks")),

@@ -1,8 +1,11 @@
 //! The files that would show the real machine. An `open` of one gets a file in memory, with the values of `sysinfo`.
+//! So does one of [missing bytecode](crate::python).
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{Seek, Write};
+use std::os::fd::OwnedFd;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -12,6 +15,7 @@ use rustix::process::Resource;
 use super::sysinfo::{FREE_MEMORY, GIGAHERTZ, MEMORY, RESIDENT, cpu_time, ticks};
 use super::{CONTINUE, Effect};
 use crate::clock::UPTIME;
+use crate::python::Module;
 use crate::scheduler::Scheduler;
 
 const PAGE_SIZE: u64 = 4096;
@@ -56,15 +60,25 @@ impl Scheduler {
         let fd = if let ["dev", "urandom" | "random"] = steps[..] {
             self.open_device(index)?
         } else if let Some(text) = self.generated(index, &steps) {
-            let mut file = File::from(memfd_create("file", MemfdFlags::CLOEXEC)?);
-            file.write_all(text?.as_bytes())
-                .and_then(|()| file.rewind())
-                .map_err(|_| Errno::NOMEM)?;
-            file.into()
+            in_memory(text?.as_bytes())?
+        } else if let Some(bytecode) = self.bytecode(index, &given) {
+            in_memory(&bytecode)?
         } else {
             return Ok(CONTINUE);
         };
         Ok(Effect::Descriptor { fd, is_closed_by_exec: flags & libc::O_CLOEXEC != 0 })
+    }
+
+    /// Returns the content of a file in `__pycache__`, if Python would otherwise have to compile it.
+    fn bytecode(&mut self, index: usize, path: &Path) -> Option<Vec<u8>> {
+        let compile = self.settings.compiler?;
+        let bytecode = compile(&Module::wanted(&self.threads[index].task, path)?);
+        if bytecode.is_err() {
+            self.doubt(
+                "had to compile a Python module, because a separate Python has failed to run",
+            );
+        }
+        bytecode.ok().filter(|bytecode| !bytecode.is_empty())
     }
 
     /// Returns the text of a file, unless the program gets the real one.
@@ -242,6 +256,12 @@ impl Scheduler {
             fs::read(format!("/proc/{}/root/{}", self.threads[index].task.tid, path.join("/")));
         Some(String::from_utf8_lossy(&bytes.ok()?).into_owned())
     }
+}
+
+fn in_memory(content: &[u8]) -> Result<OwnedFd, Errno> {
+    let mut file = File::from(memfd_create("file", MemfdFlags::CLOEXEC)?);
+    file.write_all(content).and_then(|()| file.rewind()).map_err(|_| Errno::NOMEM)?;
+    Ok(file.into())
 }
 
 /// Returns the bits from which the identities of a machine are made.

@@ -1,0 +1,45 @@
+//! Caches the bytecode of Python modules that were installed without any.
+//!
+//! Each module has one file, so a new version replaces the old one. It begins with a seal over the stamps of the source
+//! and the interpreter.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+
+use harness_sim::program_driver::outside;
+use harness_vtime::Module;
+use harness_vtime::inputs::Stamp;
+use tempfile::NamedTempFile;
+
+use super::prepared::{cache_directory, hash};
+
+pub(super) fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
+    let cache = cache_directory()?.join("bytecode");
+    let path = cache.join(format!("{:016x}", hash(module)));
+    let stamp = |path: &Path| path.metadata().map(|file| Stamp::of_file(&file));
+    let stamps = [stamp(&module.interpreter)?, stamp(&module.source)?];
+    // The length reveals a file that a crash of the machine has cut short.
+    let seal = move |bytecode: &[u8]| hash((stamps, bytecode.len())).to_le_bytes();
+    if let Some((stored, bytecode)) = fs::read(&path).unwrap_or_default().split_first_chunk()
+        && *stored == seal(bytecode)
+    {
+        return Ok(bytecode.to_vec());
+    }
+    let module = module.clone();
+    outside(move || {
+        let bytecode = module.compile()?;
+        // A cache that cannot be written only makes the next start slower.
+        _ = save(&cache, &path, &[&seal(&bytecode), &bytecode[..]].concat());
+        Ok(bytecode)
+    })
+}
+
+/// Parallel runs read a file only after it is complete.
+fn save(cache: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
+    fs::create_dir_all(cache)?;
+    let mut file = NamedTempFile::new_in(cache)?;
+    file.write_all(content)?;
+    file.persist(path)?;
+    Ok(())
+}
