@@ -28,6 +28,9 @@ fn verify(test: impl FnOnce()) {
 fn assert_warm(search: &Search, runs_min: usize) {
     let summary = search.to_string();
     let count = summary.lines().find_map(|line| line.strip_prefix("  warm starts: "));
+    let is_verified = std::env::var("ANATOMY_WARM").is_ok_and(|setting| setting == "verify");
+    let suffix = if is_verified { ", each equal to its cold run" } else { "" };
+    let count = count.and_then(|count| count.strip_suffix(suffix));
     assert!(count.is_some_and(|count| count.parse::<usize>().unwrap() >= runs_min), "{summary}");
 }
 

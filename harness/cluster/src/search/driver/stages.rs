@@ -121,6 +121,7 @@ fn search_before(deadline: Deadline, task: &Task, executor: &Executor<'_>) -> Ou
         inconclusive: None,
     };
     _ = if task.pinned.is_some() { searcher.replay() } else { searcher.explore() };
+    searcher.outcome.summary.is_verified = task.warm_starts == WarmStarts::Verify;
     searcher.outcome
 }
 

@@ -41,6 +41,8 @@ pub struct Search {
     pub(super) tally: Tally,
     /// The runs that have started from a snapshot.
     pub(super) warm_runs: usize,
+    /// Whether each of them was repeated cold.
+    pub(super) is_verified: bool,
     /// Why the search has stopped using snapshots.
     pub(super) obstacle: Option<String>,
 }
@@ -102,7 +104,8 @@ impl Search {
         if let Some(obstacle) = &self.obstacle {
             text += &format!("\n  no warm starts, because {obstacle}");
         } else if self.warm_runs > 0 {
-            text += &format!("\n  warm starts: {}", self.warm_runs);
+            let verified = if self.is_verified { ", each equal to its cold run" } else { "" };
+            text += &format!("\n  warm starts: {}{verified}", self.warm_runs);
         }
         text + &self.tally.describe() + &self.describe_gaps()
     }
