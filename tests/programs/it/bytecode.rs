@@ -36,8 +36,11 @@ fn write(path: &Path, text: &str) {
 }
 
 fn output(top: &Path, options: &[&str], script: &str) -> String {
-    let python = Program::new(PYTHON).args(options).arg("-c").arg(format!("{WATCH}{script}"));
-    let python = python.current_dir(top);
+    output_of(Program::new(PYTHON).args(options), top, script)
+}
+
+fn output_of(python: Program, top: &Path, script: &str) -> String {
+    let python = python.arg("-c").arg(format!("{WATCH}{script}")).current_dir(top);
     let run = sim().run(async |sim| {
         let python = python.clone();
         sim.client("box", async move |env| python.output(&env).await).await
@@ -95,6 +98,32 @@ for name in 'ab':
 }
 
 #[test]
+fn warnings_of_the_compiler_reach_the_program() {
+    require!(PYTHON);
+    for source in ["print(1 is 1)", "assert (1, 2)", r"'\d'", "lambda: 1()"] {
+        let top = project(&[("site-packages/a.py", source)]);
+        let script = "try: import a\nexcept SyntaxError: print('rejected')";
+        let output = output(top.path(), &["-Werror"], script);
+        assert_eq!(output, "compiles site-packages/a.py\nrejected\n", "{source}");
+    }
+}
+
+#[test]
+fn interpreter_that_needs_a_library_path_gets_bytecode() {
+    require!(PYTHON);
+    let top = project(&[("site-packages/a.py", "print(1)")]);
+    let (top, python) = (top.path(), top.path().join("python3"));
+    // This copy asks for the C library by another name.
+    let copy = format!(
+        r"sed 's/libc\.so\.6/libC.so.6/' {PYTHON} > python3 && chmod +x python3 &&
+          ln -s $(ldd {PYTHON} | grep -o '/[^ ]*/libc.so.6') libC.so.6 && ! ./python3 -V 2> /dev/null"
+    );
+    assert!(Command::new("sh").args(["-c", &copy]).current_dir(top).status().unwrap().success());
+    let python = Program::new(python).env("LD_LIBRARY_PATH", top.to_str().unwrap());
+    assert_eq!(output_of(python, top, "import a"), "1\n");
+}
+
+#[test]
 fn cache_is_filled_once_and_changes_no_run() {
     require!(PYTHON);
     if let Ok(top) = std::env::var("CHILD") {
@@ -115,8 +144,12 @@ fn cache_is_filled_once_and_changes_no_run() {
         entries.map(|entry| (entry.path(), entry.metadata().unwrap().ino())).collect()
     };
     let (first, filled) = (run(cache.path()), files());
+    // This is how `uv` installs the module into another environment.
+    fs::hard_link(top.path().join("site-packages/a.py"), top.path().join("link")).unwrap();
     assert_eq!(run(cache.path()), first);
     assert_eq!(files(), filled);
+    let mode = |path: &Path| path.metadata().unwrap().mode();
+    assert_eq!(mode(&filled[0].0), mode(&top.path().join("link")));
 
     for (path, _) in filled {
         fs::File::options().write(true).open(path).unwrap().set_len(40).unwrap();

@@ -6,15 +6,19 @@
 //! The user's own modules are left alone. An import hook may rewrite them, which bytecode would bypass. Installed
 //! modules cannot rely on that, because `pip` compiles them.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::task::Task;
+
+/// An interpreter can need these to find its libraries.
+const STARTUP_VARIABLES: [&str; 3] = ["LD_LIBRARY_PATH", "PYTHONHOME", "PYTHONPLATLIBDIR"];
 
 /// Returns what [`Module::compile`] does, possibly from a cache.
 pub type Compiler = fn(&Module) -> io::Result<Vec<u8>>;
@@ -30,6 +34,8 @@ pub struct Module {
     tag: String,
     /// The number of `-O` options.
     level: u8,
+    /// The program's values of [`STARTUP_VARIABLES`].
+    variables: Vec<(&'static str, OsString)>,
 }
 
 impl Module {
@@ -47,10 +53,12 @@ impl Module {
         let is_compilable = is_python
             && is_of_machine(&source, &seen)
             && is_of_machine(&interpreter, &link.metadata().ok()?);
-        is_compilable.then(|| Module { interpreter, source, tag: tag.to_owned(), level })
+        let variables = startup_variables(task)?;
+        is_compilable.then(|| Module { interpreter, source, tag: tag.to_owned(), level, variables })
     }
 
-    /// Returns the content of its bytecode file. That is empty if Python refuses, as for a syntax error.
+    /// Returns the content of its bytecode file. That is empty after an error or a warning, which the program has to
+    /// get for itself.
     ///
     /// Each module gets a process, because the bytes depend on what the process has compiled before.
     ///
@@ -58,11 +66,12 @@ impl Module {
     /// Python cannot start, or is killed.
     pub fn compile(&self) -> io::Result<Vec<u8>> {
         let output = Command::new(&self.interpreter)
-            .args(["-B", "-S", "-c", include_str!("compile.py")])
+            .args(["-B", "-S", "-Werror", "-c", include_str!("compile.py")])
             .arg(&self.source)
             .args([&self.tag, &self.level.to_string()])
             .env_clear()
             .envs([("PYTHONHASHSEED", "0"), ("LANG", "C.UTF-8")])
+            .envs(self.variables.clone())
             .current_dir("/")
             .stdin(Stdio::null())
             .output()?;
@@ -96,6 +105,16 @@ fn is_library(folder: &Path) -> bool {
         [Some(name), Some("lib" | "lib64")] if name.starts_with("python3") => true,
         [name, _] => matches!(name, Some("site-packages" | "dist-packages")),
     }
+}
+
+fn startup_variables(task: &Task) -> Option<Vec<(&'static str, OsString)>> {
+    let environment = fs::read(format!("/proc/{}/environ", task.tid)).ok()?;
+    let find = |name: &'static str| {
+        let mut entries = environment.split(|byte| *byte == 0);
+        let value = entries.find_map(|it| it.strip_prefix(name.as_bytes())?.strip_prefix(b"="))?;
+        Some((name, OsStr::from_bytes(value).to_owned()))
+    };
+    Some(STARTUP_VARIABLES.into_iter().filter_map(find).collect())
 }
 
 /// Returns the first words of a bytecode file, as a thread sees it.

@@ -1,26 +1,27 @@
 //! Caches the bytecode of Python modules that were installed without any.
 //!
-//! Each module has one file, so a new version replaces the old one. It begins with a seal over the stamps of the source
-//! and the interpreter.
+//! Each module has one file, so a new version replaces the old one. It begins with a seal over the source and the
+//! interpreter's version. That leaves out inode numbers and change times, because `uv` and conda link a file into each
+//! new environment.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use harness_sim::program_driver::outside;
 use harness_vtime::Module;
-use harness_vtime::inputs::Stamp;
-use tempfile::NamedTempFile;
 
 use super::prepared::{cache_directory, hash};
 
 pub(super) fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
     let cache = cache_directory()?.join("bytecode");
     let path = cache.join(format!("{:016x}", hash(module)));
-    let stamp = |path: &Path| path.metadata().map(|file| Stamp::of_file(&file));
-    let stamps = [stamp(&module.interpreter)?, stamp(&module.source)?];
+    let python = module.interpreter.metadata()?;
+    let versions = (env!("CARGO_PKG_VERSION"), python.len(), python.modified()?);
+    let inputs = hash((versions, fs::read(&module.source)?));
     // The length reveals a file that a crash of the machine has cut short.
-    let seal = move |bytecode: &[u8]| hash((stamps, bytecode.len())).to_le_bytes();
+    let seal = move |bytecode: &[u8]| hash((inputs, bytecode.len())).to_le_bytes();
     if let Some((stored, bytecode)) = fs::read(&path).unwrap_or_default().split_first_chunk()
         && *stored == seal(bytecode)
     {
@@ -38,7 +39,9 @@ pub(super) fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
 /// Parallel runs read a file only after it is complete.
 fn save(cache: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
     fs::create_dir_all(cache)?;
-    let mut file = NamedTempFile::new_in(cache)?;
+    // As with any other file, the umask decides who can read it.
+    let mode = Permissions::from_mode(0o666);
+    let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(cache)?;
     file.write_all(content)?;
     file.persist(path)?;
     Ok(())
