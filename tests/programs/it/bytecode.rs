@@ -22,7 +22,7 @@ sys.addaudithook(watch)
 sys.path += [os.path.abspath('site-packages'), os.path.abspath('app')]
 ";
 
-/// Its files are as old as those of a real installation.
+/// Its files have old timestamps, as in a real installation.
 fn project(files: &[(&str, &str)]) -> TempDir {
     let top = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, text)| write(&top.path().join(name), text));
