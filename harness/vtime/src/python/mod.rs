@@ -57,8 +57,8 @@ impl Module {
         is_compilable.then(|| Module { interpreter, source, tag: tag.to_owned(), level, variables })
     }
 
-    /// Returns the content of its bytecode file. That is empty after an error or a warning, which the program has to
-    /// get for itself.
+    /// Returns the content of its bytecode file. That is empty after an error or a warning, so that the program
+    /// compiles the module itself and sees the message.
     ///
     /// Each module gets a process, because the bytes depend on what the process has compiled before.
     ///

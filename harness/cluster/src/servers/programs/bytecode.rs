@@ -1,8 +1,8 @@
 //! Caches the bytecode of Python modules that were installed without any.
 //!
-//! Each module has one file, so a new version replaces the old one. It begins with a seal over the source and the
-//! interpreter's version. That leaves out inode numbers and change times, because `uv` and conda link a file into each
-//! new environment.
+//! Each module has one file, so a new version replaces the old one. The file begins with a seal: a hash of the source,
+//! the interpreter's size and modification time, and anatomy's version. Inode numbers and change times are left out,
+//! because `uv` and conda link a file into each new environment.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
