@@ -31,9 +31,7 @@ overrides! {
         None
     }
 
-    // `syscall` is variadic. The System V ABIs of x86-64 and AArch64 pass variadic integer
-    // arguments in the same registers as fixed ones.
-    fn syscall(number: c_long, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> c_long {
+    fn syscall(number: c_long; ... a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> c_long {
         if number != libc::SYS_getrandom {
             return raw_syscall(number, [a, b, c, d, e, f]);
         }

@@ -7,7 +7,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TRUNC};
+use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TMPFILE, O_TRUNC};
 
 use super::stamps::revise_statx;
 use super::{count, status};
@@ -22,19 +22,19 @@ use crate::thread::role::{is_inside, unsimulated};
 pub(super) type Name = *const c_char;
 
 overrides! {
-    fn open(path: Name, flags: c_int, mode: c_uint) -> c_int {
+    fn open(path: Name, flags: c_int; ... mode: c_uint where needs_mode(flags)) -> c_int {
         open_file(AT_FDCWD, path, flags, mode)
     }
 
-    fn open64(path: Name, flags: c_int, mode: c_uint) -> c_int {
+    fn open64(path: Name, flags: c_int; ... mode: c_uint where needs_mode(flags)) -> c_int {
         open_file(AT_FDCWD, path, flags, mode)
     }
 
-    fn openat(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> c_int {
+    fn openat(directory: c_int, path: Name, flags: c_int; ... mode: c_uint where needs_mode(flags)) -> c_int {
         open_file(directory, path, flags, mode)
     }
 
-    fn openat64(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> c_int {
+    fn openat64(directory: c_int, path: Name, flags: c_int; ... mode: c_uint where needs_mode(flags)) -> c_int {
         open_file(directory, path, flags, mode)
     }
 
@@ -44,11 +44,11 @@ overrides! {
         discards_change().then_some(0)
     }
 
-    fn pwrite64(fd: c_int, data: *const u8, size: usize, offset: i64) -> isize {
+    fn pwrite64(fd: c_int, data: *const c_void, size: usize, offset: i64) -> isize {
         discard_write(fd, || size)
     }
 
-    fn pwrite(fd: c_int, data: *const u8, size: usize, offset: i64) -> isize {
+    fn pwrite(fd: c_int, data: *const c_void, size: usize, offset: i64) -> isize {
         discard_write(fd, || size)
     }
 
@@ -178,6 +178,11 @@ fn note_new_names(path: &Path) {
 
 fn as_path(path: &CStr) -> &Path {
     OsStr::from_bytes(path.to_bytes()).as_ref()
+}
+
+/// `O_TMPFILE` includes the bit of `O_DIRECTORY`, which alone creates nothing.
+fn needs_mode(flags: c_int) -> bool {
+    flags & O_CREAT != 0 || flags & O_TMPFILE == O_TMPFILE
 }
 
 unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) -> Option<c_int> {

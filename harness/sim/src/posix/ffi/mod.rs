@@ -7,8 +7,16 @@
 
 /// Defines C functions. A body returns `None` to pass the call on to the C library, whose version
 /// is also available as `NAME::real`.
+///
+/// A variadic function lists its optional arguments after `; ...`. One with a `where` condition is zero
+/// unless that holds. The others are always read, as glibc does, and have no meaning if the caller left them out.
 macro_rules! overrides {
-    ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty $body:block)*) => {$(
+    ($(
+        fn $name:ident(
+            $($argument:ident: $type:ty),*
+            $(; $dots:tt $($optional:ident: $optional_type:ty $(where $is_passed:expr)?),+)?
+        ) -> $result:ty $body:block
+    )*) => {$(
         mod $name {
             #[allow(unused_imports, reason = "only some signatures name imported types")]
             use super::*;
@@ -25,19 +33,22 @@ macro_rules! overrides {
             }
 
             #[allow(clippy::too_many_arguments, reason = "C decides")]
-            pub(super) unsafe fn real($($argument: $type),*) -> $result {
-                let real: Option<unsafe extern "C" fn($($type),*) -> $result> = std::mem::transmute(REAL.address());
-                real.expect("the C library has this function")($($argument),*)
+            pub(super) unsafe fn real($($argument: $type),* $($(, $optional: $optional_type)+)?) -> $result {
+                let real: Option<unsafe extern "C" fn($($type),* $(, $dots)?) -> $result> =
+                    std::mem::transmute(REAL.address());
+                real.expect("the C library has this function")($($argument),* $($(, $optional)+)?)
             }
         }
 
         #[unsafe(no_mangle)]
-        unsafe extern "C" fn $name($($argument: $type),*) -> $result {
+        unsafe extern "C" fn $name($($argument: $type),* $(, mut rest: $dots)?) -> $result {
             #[inline(always)]
             #[allow(unused_variables, clippy::too_many_arguments, reason = "C decides")]
-            unsafe fn simulate($($argument: $type),*) -> Option<$result> $body
+            unsafe fn simulate($($argument: $type),* $($(, $optional: $optional_type)+)?) -> Option<$result> $body
 
-            simulate($($argument),*).unwrap_or_else(|| $name::real($($argument),*))
+            $($(let $optional = if true $(&& $is_passed)? { rest.next_arg() } else { Default::default() };)+)?
+            simulate($($argument),* $($(, $optional)+)?)
+                .unwrap_or_else(|| $name::real($($argument),* $($(, $optional)+)?))
         }
     )*};
 }

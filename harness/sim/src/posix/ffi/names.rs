@@ -1,11 +1,12 @@
 //! Name lookups, network interfaces and environment variables.
 
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ptr::{null, null_mut};
 
-use libc::{AF_INET, AF_INET6, AF_UNSPEC, addrinfo, ifaddrs, sockaddr_in};
+use libc::{AF_INET, AF_INET6, AF_UNSPEC, addrinfo, hostent, ifaddrs, sockaddr_in};
 
+use super::files::Name;
 use crate::posix::socket_abi::address::encode;
 use crate::posix::{Lookup, Variable, environment, is_director, with_system};
 use crate::process::refused_call::{Call, refuse};
@@ -27,7 +28,13 @@ overrides! {
     }
 
     fn getnameinfo(
-        address: usize, length: u32, host: usize, room: u32, port: usize, port_room: u32, flags: c_int
+        address: *const libc::sockaddr,
+        length: u32,
+        host: *mut c_char,
+        room: u32,
+        port: *mut c_char,
+        port_room: u32,
+        flags: c_int
     ) -> c_int {
         // Simulated addresses have no reverse records.
         let flags = is_host().then_some(flags | libc::NI_NUMERICHOST)?;
@@ -49,12 +56,11 @@ overrides! {
     }
 }
 
-/// Refuses the older resolver functions, which would query the real name server. All their
-/// arguments fit in registers or stack slots of one word.
+/// Refuses the older resolver functions, which would query the real name server.
 macro_rules! refused_resolvers {
-    ($($name:ident($($argument:ident)*) = $failure:literal;)*) => {
+    ($(fn $name:ident $arguments:tt -> $result:ty = $failure:expr;)*) => {
         overrides! {$(
-            fn $name($($argument: usize),*) -> isize {
+            fn $name $arguments -> $result {
                 (is_host() && refuse(Call::Resolver)).then_some($failure)
             }
         )*}
@@ -62,16 +68,28 @@ macro_rules! refused_resolvers {
 }
 
 refused_resolvers! {
-    gethostbyname(name) = 0;
-    gethostbyname2(name family) = 0;
-    gethostbyaddr(address length family) = 0;
-    gethostbyname_r(name entry buffer room result error) = -1;
-    gethostbyname2_r(name family entry buffer room result error) = -1;
-    gethostbyaddr_r(address length family entry buffer room result error) = -1;
-    res_query(name class kind response room) = -1;
-    res_search(name class kind response room) = -1;
-    res_nquery(state name class kind response room) = -1;
-    res_nsearch(state name class kind response room) = -1;
+    fn gethostbyname(name: Name) -> *mut hostent = null_mut();
+    fn gethostbyname2(name: Name, family: c_int) -> *mut hostent = null_mut();
+    fn gethostbyaddr(address: *const c_void, length: u32, family: c_int) -> *mut hostent = null_mut();
+    fn gethostbyname_r(
+        name: Name, entry: *mut hostent, buffer: *mut c_char, room: usize, result: *mut *mut hostent, error: *mut c_int
+    ) -> c_int = -1;
+    fn gethostbyname2_r(
+        name: Name, family: c_int,
+        entry: *mut hostent, buffer: *mut c_char, room: usize, result: *mut *mut hostent, error: *mut c_int
+    ) -> c_int = -1;
+    fn gethostbyaddr_r(
+        address: *const c_void, length: u32, family: c_int,
+        entry: *mut hostent, buffer: *mut c_char, room: usize, result: *mut *mut hostent, error: *mut c_int
+    ) -> c_int = -1;
+    fn res_query(name: Name, class: c_int, kind: c_int, response: *mut u8, room: c_int) -> c_int = -1;
+    fn res_search(name: Name, class: c_int, kind: c_int, response: *mut u8, room: c_int) -> c_int = -1;
+    fn res_nquery(
+        state: *mut c_void, name: Name, class: c_int, kind: c_int, response: *mut u8, room: c_int
+    ) -> c_int = -1;
+    fn res_nsearch(
+        state: *mut c_void, name: Name, class: c_int, kind: c_int, response: *mut u8, room: c_int
+    ) -> c_int = -1;
 }
 
 fn is_host() -> bool {

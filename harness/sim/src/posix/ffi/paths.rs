@@ -21,25 +21,25 @@ overrides! {
         Some(faccessat::real(directory, path.as_ptr(), mode, flags))
     }
 
-    fn readlinkat(directory: c_int, path: Name, to: usize, room: usize) -> isize {
+    fn readlinkat(directory: c_int, path: Name, to: *mut c_char, room: usize) -> isize {
         let path = locate_read(directory, path, FileRead::Content)?;
         Some(readlinkat::real(directory, path.as_ptr(), to, room))
     }
 
-    fn statfs(path: Name, to: usize) -> c_int {
+    fn statfs(path: Name, to: *mut libc::statfs) -> c_int {
         Some(statfs::real(locate(path)?.as_ptr(), to))
     }
 
-    fn statfs64(path: Name, to: usize) -> c_int {
-        Some(statfs::real(locate(path)?.as_ptr(), to))
+    fn statfs64(path: Name, to: *mut libc::statfs64) -> c_int {
+        Some(statfs64::real(locate(path)?.as_ptr(), to))
     }
 
-    fn statvfs(path: Name, to: usize) -> c_int {
+    fn statvfs(path: Name, to: *mut libc::statvfs) -> c_int {
         Some(statvfs::real(locate(path)?.as_ptr(), to))
     }
 
-    fn statvfs64(path: Name, to: usize) -> c_int {
-        Some(statvfs::real(locate(path)?.as_ptr(), to))
+    fn statvfs64(path: Name, to: *mut libc::statvfs64) -> c_int {
+        Some(statvfs64::real(locate(path)?.as_ptr(), to))
     }
 }
 
@@ -103,7 +103,7 @@ overrides! {
         change(path, |path| truncate::real(path, length))
     }
 
-    fn utimensat(directory: c_int, path: Name, times: usize, flags: c_int) -> c_int {
+    fn utimensat(directory: c_int, path: Name, times: *const libc::timespec, flags: c_int) -> c_int {
         change(path, |path| utimensat::real(directory, path, times, flags))
     }
 

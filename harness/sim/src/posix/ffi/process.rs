@@ -3,11 +3,11 @@
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
-use std::ffi::{c_int, c_long, c_void};
+use std::ffi::{c_char, c_int, c_long, c_void};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use libc::{EPERM, pthread_t, timespec};
+use libc::{EPERM, pthread_attr_t, pthread_t, timespec};
 
 use super::{Symbol, fail};
 use crate::posix::{host_name, is_director, jobs, with_system};
@@ -35,7 +35,12 @@ overrides! {
     }
 
     fn posix_spawnp(
-        id: usize, file: usize, actions: usize, attributes: usize, arguments: usize, variables: usize
+        id: *mut libc::pid_t,
+        file: *const c_char,
+        actions: *const libc::posix_spawn_file_actions_t,
+        attributes: *const libc::posix_spawnattr_t,
+        arguments: *const *mut c_char,
+        variables: *const *mut c_char
     ) -> c_int {
         chance::note();
         if refuse(Call::Command) {
@@ -43,21 +48,22 @@ overrides! {
         }
         // The test's own children must not inherit this thread's seccomp filter.
         let spawn = move || posix_spawnp::real(id, file, actions, attributes, arguments, variables);
-        is_director().then(|| watchdog::delegate(spawn))?
+        let spawn = Awaited(spawn);
+        is_director().then(|| watchdog::delegate(move || spawn.call()))?
     }
 
     fn nanosleep(time: *const timespec, rest: *mut timespec) -> c_int {
         sleep(|| duration(&*time))
     }
 
-    fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, rest: usize) -> c_int {
+    fn clock_nanosleep(clock: c_int, flags: c_int, time: *const timespec, rest: *mut timespec) -> c_int {
         let is_deadline = flags & libc::TIMER_ABSTIME != 0;
         sleep(|| if is_deadline { until(clock, &*time) } else { duration(&*time) })
     }
 
-    fn sigaction(signal: c_int, new: usize, old: *mut libc::sigaction) -> c_int {
+    fn sigaction(signal: c_int, new: *const libc::sigaction, old: *mut libc::sigaction) -> c_int {
         ignores_handler(signal).then(|| {
-            if signal == libc::SIGTERM && new != 0 && is_process() {
+            if signal == libc::SIGTERM && !new.is_null() && is_process() {
                 with_system(|system| system.on_signal_handler());
             }
             if !old.is_null() {
@@ -69,16 +75,28 @@ overrides! {
     }
 
     fn pthread_create(
-        thread: *mut pthread_t, attributes: usize, main: ThreadMain, argument: *mut c_void
+        thread: *mut pthread_t, attributes: *const pthread_attr_t, main: ThreadMain, argument: *mut c_void
     ) -> c_int {
         chance::note();
         let is_free = !jobs::claims_new_thread() && (is_process() || role() == Role::Joined);
         is_free.then(|| start_thread(thread, attributes, Start { main, argument }))
     }
 
-    fn pthread_join(thread: pthread_t, result: usize) -> c_int {
+    fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int {
         refused_call::observe_join(thread);
         None
+    }
+}
+
+/// A call with raw pointers that another thread makes while the caller waits.
+struct Awaited<F>(F);
+
+// SAFETY: the thread that owns the pointers does nothing until the call has returned.
+unsafe impl<F> Send for Awaited<F> {}
+
+impl<F: FnOnce() -> c_int> Awaited<F> {
+    fn call(self) -> c_int {
+        self.0()
     }
 }
 
@@ -149,7 +167,11 @@ struct Start {
     argument: *mut c_void,
 }
 
-unsafe fn start_thread(thread: *mut pthread_t, attributes: usize, start: Start) -> c_int {
+unsafe fn start_thread(
+    thread: *mut pthread_t,
+    attributes: *const pthread_attr_t,
+    start: Start,
+) -> c_int {
     let result = match role() {
         Role::Outside => pthread_create::real(thread, attributes, start.main, start.argument),
         _ => pthread_create::real(

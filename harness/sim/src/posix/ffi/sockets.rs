@@ -103,7 +103,7 @@ overrides! {
         Some(status(value.map(|it| output.write(&it[..it.len().min(*length as usize)]))))
     }
 
-    fn fcntl(fd: c_int, command: c_int, value: usize) -> c_int {
+    fn fcntl(fd: c_int, command: c_int; ... value: usize) -> c_int {
         if is_simulated(fd) {
             return Some(control(fd, command, value as c_int).unwrap_or_else(fail));
         }
@@ -116,7 +116,7 @@ overrides! {
         Some(duplicate)
     }
 
-    fn ioctl(fd: c_int, request: c_ulong, value: *mut c_int) -> c_int {
+    fn ioctl(fd: c_int, request: c_ulong; ... value: *mut c_int) -> c_int {
         if !is_simulated(fd) {
             director::observe_ioctl(fd, request);
             return None;

@@ -1,6 +1,6 @@
 //! Reads and writes.
 
-use std::ffi::{c_int, c_uint};
+use std::ffi::{c_int, c_uint, c_void};
 use std::mem::MaybeUninit;
 
 use libc::{MSG_DONTWAIT, MSG_PEEK, MSG_TRUNC, iovec, mmsghdr, msghdr};
@@ -18,8 +18,8 @@ const COPY_MAX: usize = crate::state::SEND_BUFFER + 64 * 1024;
 type Byte = MaybeUninit<u8>;
 
 overrides! {
-    fn read(fd: c_int, to: *mut Byte, room: usize) -> isize {
-        is_simulated(fd).then(|| count(receive(fd, slice_mut(to, room), 0, Output::NONE)))
+    fn read(fd: c_int, to: *mut c_void, room: usize) -> isize {
+        is_simulated(fd).then(|| count(receive(fd, slice_mut(to.cast(), room), 0, Output::NONE)))
     }
 
     fn recv(fd: c_int, to: *mut Byte, room: usize, flags: c_int) -> isize {
@@ -41,15 +41,17 @@ overrides! {
         is_simulated(fd).then(|| count(receive_message(fd, &mut *message, flags)))
     }
 
-    fn recvmmsg(fd: c_int, all: *mut mmsghdr, length: c_uint, flags: c_int, timeout: usize) -> c_int {
+    fn recvmmsg(
+        fd: c_int, all: *mut mmsghdr, length: c_uint, flags: c_int, timeout: *mut libc::timespec
+    ) -> c_int {
         is_simulated(fd).then(|| batch(fd, slice_mut(all, length as usize), flags, receive_message))
     }
 
-    fn write(fd: c_int, data: *const u8, size: usize) -> isize {
+    fn write(fd: c_int, data: *const c_void, size: usize) -> isize {
         match fd {
             // The driver never blocks, so it needs no wake-up.
             DRIVER => Some(size as isize),
-            _ if is_simulated(fd) => Some(count(transmit(fd, slice(data, size), 0, &[]))),
+            _ if is_simulated(fd) => Some(count(transmit(fd, slice(data.cast(), size), 0, &[]))),
             _ => discard_write(fd, || size),
         }
     }
