@@ -12,7 +12,7 @@ use crate::driver::*;
 fn compile(name: &str) -> String {
     let (text, path) =
         (source(&format!("{name}.c")), format!("{}/{name}", env!("CARGO_TARGET_TMPDIR")));
-    let arguments = ["-Wall", "-Wextra", "-Werror", "-pthread", &text, "-o", &path];
+    let arguments = ["-std=gnu23", "-Wall", "-Wextra", "-Werror", "-pthread", &text, "-o", &path];
     assert!(Command::new("cc").args(arguments).status().unwrap().success());
     path
 }
@@ -153,7 +153,7 @@ fn random_device_of_cpp_follows_the_seed() {
         return;
     }
     let (text, path) = (source("random.cc"), concat!(env!("CARGO_TARGET_TMPDIR"), "/random"));
-    let arguments = ["-Wall", "-Wextra", "-Werror", &text, "-o", path];
+    let arguments = ["-std=c++23", "-Wall", "-Wextra", "-Werror", &text, "-o", path];
     assert!(Command::new("c++").args(arguments).status().unwrap().success());
     assert_ne!(repeated(|| launch(&[path])), with_seed(launch(&[path]), 2).0);
 }

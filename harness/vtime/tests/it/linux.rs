@@ -50,7 +50,11 @@ fn compare_as_each_user(name: &str) {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join(name);
     let source = source(&format!("linux/{name}.c"));
-    output(Command::new("cc").args(["-Wall", "-Wextra", "-pthread", &source, "-o"]).arg(&program));
+    output(
+        Command::new("cc")
+            .args(["-std=gnu23", "-Wall", "-Wextra", "-pthread", &source, "-o"])
+            .arg(&program),
+    );
     compare(program.to_str().unwrap());
     if test_support::is_met(rustix::process::geteuid().is_root(), "root to run as a second user") {
         for path in [folder.path(), &program] {

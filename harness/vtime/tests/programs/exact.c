@@ -181,7 +181,7 @@ static void spins(void) {
 
 static void counts(void) {
     pthread_create(threads, NULL, finisher, NULL);
-    for (volatile long passes = 0; !is_done;) passes++;
+    for ([[maybe_unused]] volatile long passes = 0; !is_done;) passes++;
 }
 
 // It reads the clock often, takes many locks and computes for long, and no time passes.

@@ -142,7 +142,13 @@ def real_time() -> None:
 def until_a_date() -> None:
     """Sleeps for 100 s, and in another thread until the wall clock shows 1000 s more."""
     until = struct.pack("qq", int(time.time()) + 1000, 0)
-    threading.Timer(100, print, ["duration"]).start()
+
+    def sleep() -> None:
+        # A `threading.Timer` waits for a date too, in a Python that was built without `sem_clockwait`.
+        time.sleep(100)
+        print("duration")
+
+    threading.Thread(target=sleep).start()
     ctypes.CDLL(None).clock_nanosleep(time.CLOCK_REALTIME, 1, until, None)
     print(time.strftime("%F %T", time.gmtime()))
 
