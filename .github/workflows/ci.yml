@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     # The scripts install Debian packages, and the tests need user namespaces and ptrace.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 120
     steps:
@@ -42,7 +42,7 @@ jobs:
         check: ${{ fromJSON(needs.list-release-checks.outputs.checks) }}
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 300
     steps:
@@ -65,6 +65,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - run: rustup default 1.100
       - run: cargo build --release --locked
       - name: Check that the tag names the version of the programs
         run: test "$(target/release/anatomy --version)" = "anatomy ${GITHUB_REF_NAME#v}"

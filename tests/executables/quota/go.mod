@@ -1,6 +1,6 @@
 module example.com/quota
 
-go 1.26.0
+go 1.27.0
 
 require google.golang.org/grpc v1.0.4
 
@@ -9,5 +9,5 @@ require (
 	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/oauth2 v0.38.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
-	google.golang.org/protobuf v1.33.0 // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
 )

@@ -29,7 +29,7 @@ public final class Operator implements ResourceEventHandler<HasMetadata> {
     var operator = new Operator();
     var pods = operator.client.pods().withLabel("widget").inform(operator);
     var widgets = operator.client.resources(Widget.class).inform(operator);
-    pods.stopped().acceptEither(widgets.stopped(), it -> {}).toCompletableFuture().join();
+    pods.stopped().acceptEither(widgets.stopped(), _ -> {}).toCompletableFuture().join();
   }
 
   @Override
