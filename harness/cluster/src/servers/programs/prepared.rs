@@ -189,12 +189,21 @@ impl Invocation {
     }
 }
 
-/// A test binary is in `target/PROFILE/deps`, so `cargo clean` empties the default.
 pub(super) fn cache_directory() -> io::Result<PathBuf> {
     match std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty()) {
         Some(path) => Ok(path.into()),
-        None => Ok(std::env::current_exe()?.with_file_name("anatomy-disks")),
+        None => Ok(default_cache_directory(&std::env::current_exe()?)),
     }
+}
+
+/// Cargo builds each test binary in its own `PROFILE/build/PACKAGE/HASH/out`. Their cache is in `PROFILE`,
+/// where they share it and `cargo clean` empties it. Any other binary has its cache beside it.
+fn default_cache_directory(binary: &Path) -> PathBuf {
+    let directory = match Vec::from_iter(binary.ancestors())[..] {
+        [_, out, _, _, build, ..] if out.ends_with("out") && build.ends_with("build") => build,
+        _ => binary,
+    };
+    directory.with_file_name("anatomy-disks")
 }
 
 /// Makes room for one more archive. Other files in the directory are left alone.
@@ -220,6 +229,27 @@ fn evict(cache: &Path, limits: &Limits) -> io::Result<()> {
             fs::remove_file(path)?;
         }
     }
+    Ok(())
+}
+
+#[test]
+fn test_binaries_of_a_project_share_their_cache() -> io::Result<()> {
+    for (binary, directory) in [
+        ("/p/target/debug/build/shop/1a/out/faults-1a", "/p/target/debug"),
+        ("/p/target/debug/build/mail/2b/out/mail-2b", "/p/target/debug"),
+        (
+            "/build/x86_64-unknown-linux-gnu/ci/build/a/3c/out/a-3c",
+            "/build/x86_64-unknown-linux-gnu/ci",
+        ),
+        ("/build/copied/tests/bin/faults", "/build/copied/tests/bin"),
+        ("/out/faults", "/out"),
+    ] {
+        let expected = Path::new(directory).join("anatomy-disks");
+        assert_eq!(default_cache_directory(Path::new(binary)), expected);
+    }
+    // Cargo does not promise its layout, so check the real one too.
+    let cache = default_cache_directory(&std::env::current_exe()?);
+    assert!(cache.with_file_name(".cargo-build-lock").exists(), "{}", cache.display());
     Ok(())
 }
 
