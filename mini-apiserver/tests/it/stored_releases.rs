@@ -61,6 +61,11 @@ async fn objects_of_earlier_versions_are_served_whole() {
         ("f07761f2-1.8", Version::V1_8, Version::V1_8),
         ("f07761f2-1.10", Version::V1_10, Version::V1_10),
         ("f07761f2-1.35", Version::V1_35, Version::V1_35),
+        ("bcf7ca48-1.5", Version::V1_5, Version::V1_5),
+        ("bcf7ca48-1.7", Version::V1_7, Version::V1_7),
+        ("bcf7ca48-1.8", Version::V1_8, Version::V1_8),
+        ("bcf7ca48-1.10", Version::V1_10, Version::V1_10),
+        ("bcf7ca48-1.35", Version::V1_35, Version::V1_35),
     ] {
         let (rig, objects) = load(name).await;
         assert_eq!(rig.claim(None).await, Ok(recognised), "{name}");
@@ -86,6 +91,7 @@ async fn stored_token_keeps_its_account_and_its_permissions() {
         "d660433d-1.35",
         "0be81dd9-1.35",
         "f07761f2-1.35",
+        "bcf7ca48-1.35",
     ] {
         let (rig, objects) = load(name).await;
         let _apiserver = rig.apiserver(Version::V1_35).await;

@@ -216,11 +216,15 @@ fn rows_of_every_release_are_continued_and_replaced_by_no_other_output() {
     let releases = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored"));
     let releases = releases.expect("a directory").flatten().map(|entry| entry.path());
     let releases = Vec::from_iter(releases.filter(|path| path.is_dir()));
-    assert!(releases.len() >= 8, "{releases:?}");
+    assert!(releases.len() >= 9, "{releases:?}");
     for release in releases {
         for name in ["sweep.rows", "cover.rows"] {
             fs::copy(release.join(name), folder.path(name)).expect(name);
-            assert_refused(&folder, &format!("check small.toml --json={name}"), name);
+            // `cover` resumes from no rows, so those with a mark are an output like any other.
+            if name == "sweep.rows" || !harness_scenario::mark::is_in(folder.read(name).as_bytes())
+            {
+                assert_refused(&folder, &format!("check small.toml --json={name}"), name);
+            }
             folder.output(&format!("merge {name} -o {name}"), 0);
         }
         let old = folder.read("sweep.rows");

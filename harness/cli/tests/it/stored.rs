@@ -20,8 +20,10 @@ use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 8] =
-    ["761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2"];
+const RELEASES: [&str; 9] = [
+    "761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2",
+    "bcf7ca48",
+];
 
 fn stored(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored").join(path)

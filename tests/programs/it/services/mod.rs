@@ -25,6 +25,8 @@ use crate::{REDIS, assert_contains, secs};
 const PATIENCE: Duration = Duration::from_secs(200);
 /// Starts the message of each invariant, so that another failure does not count as a find.
 const VIOLATION: &str = "violation:";
+/// The pins that `search_finds_the_bug` has printed in each release. Never edit these files.
+const STORED: [&str; 1] = [include_str!("../../stored/bcf7ca48/services.txt")];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Version {
@@ -125,8 +127,19 @@ fn find(name: &str, service: impl AsyncFn(Sim, Version) -> Result + Sync) {
     let report = failure.to_string();
     assert!(failure.message.contains(VIOLATION), "{report}");
     let found = report.lines().find(|line| line.starts_with("minimal schedule")).expect(&report);
-    println!("\n{name}: {found} {}", failure.schedule().to_string().replace('\n', "; "));
+    println!("\n{found}\n{name}: {}", failure.schedule().to_string().replace('\n', "; "));
     report.lines().filter(|line| line.starts_with("input ")).for_each(|line| println!("  {line}"));
+}
+
+fn replay_stored_pins(name: &str, service: impl AsyncFn(Sim, Version) -> Result + Sync) {
+    let lines = STORED.iter().flat_map(|file| file.lines());
+    let pins = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(name)?.strip_prefix(": ")));
+    assert!(!pins.is_empty(), "no release has stored a pin for {name}");
+    for pin in pins {
+        let test = async |sim| service(sim, Version::Faulty).await;
+        let failure = sim().schedule(pin).try_run(test).unwrap_err();
+        assert!(failure.message.contains(VIOLATION), "{pin}: {failure}");
+    }
 }
 
 macro_rules! services {
@@ -139,6 +152,13 @@ macro_rules! services {
             fn search_finds_the_bug() {
                 require!(REDIS, installed());
                 find(stringify!($service), $file::$service);
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn pins_of_earlier_releases_show_the_bug() {
+                require!(REDIS, installed());
+                replay_stored_pins(stringify!($service), $file::$service);
             }
 
             #[test]
