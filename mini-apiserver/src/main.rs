@@ -5,6 +5,8 @@ mod program;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+// It has no code, and only selects features.
+use harness_features as _;
 use program::flags::Flags;
 use program::serve::{self, Role};
 use program::{envtest, etcd, ignored};

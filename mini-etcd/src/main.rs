@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use harness_env::real::Machine;
+// It has no code, and only selects features.
+use harness_features as _;
 use mini_etcd::environment;
 use mini_etcd::flags::Flags;
 use mini_etcd::server::{Config, run};

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use harness_env::real::Machine;
+// It has no code, and only selects features.
+use harness_features as _;
 use mini_mesh::{Config, Server, Version};
 
 /// A small linkerd 1.x: forwards HTTP requests to the Kubernetes service named in their Host

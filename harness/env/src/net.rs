@@ -1,7 +1,7 @@
 //! Listeners and connections.
 //!
 //! A [`Stream`] behaves like `tokio::net::TcpStream`. For hyper, wrap it in
-//! [`hyper_util::rt::TokioIo`].
+//! `hyper_util::rt::TokioIo`.
 
 use std::io;
 use std::net::SocketAddr;

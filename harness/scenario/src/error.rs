@@ -55,7 +55,7 @@ impl Error {
         let snippet =
             Snippet::source(text.as_ref()).line_start(first_line).path(&self.file).annotation(mark);
         let help = self.help.iter().map(|help| Level::HELP.message(help));
-        let snippet = Some(snippet).filter(|_| !self.is_in_secret());
+        let snippet = (!self.is_in_secret()).then_some(snippet);
         let report = [Level::ERROR.primary_title(title).elements(snippet).elements(help)];
         format!("{}\n", Renderer::styled().render(&report))
     }

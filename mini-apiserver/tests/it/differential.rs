@@ -50,7 +50,7 @@ impl Server<'_> {
     async fn send(&mut self, method: &str, path: &str, body: &Value) -> Answer {
         match self {
             Server::Ours(rig) => {
-                let body = Some(("application/json", body)).filter(|_| !body.is_null());
+                let body = (!body.is_null()).then_some(("application/json", body));
                 let response = rig.send(method, path, body).await;
                 (response.status().as_u16(), serde_json::from_str(response.body()).expect("JSON"))
             }

@@ -79,8 +79,9 @@ fn read(kind: u8, payload: &[u8]) -> Option<ServerFrame> {
         let last = payload.first_chunk::<4>()?;
         return Some(ServerFrame::GoAway { last_stream: u32::from_be_bytes(*last) & 0x7fff_ffff });
     }
-    let max_concurrent_streams = payload
-        .chunks_exact(6)
+    let (settings, _) = payload.as_chunks::<6>();
+    let max_concurrent_streams = settings
+        .iter()
         .filter(|setting| setting[..2] == MAX_CONCURRENT_STREAMS.to_be_bytes())
         .map(|setting| u32::from_be_bytes([setting[2], setting[3], setting[4], setting[5]]))
         .next_back();

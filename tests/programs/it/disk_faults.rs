@@ -120,7 +120,8 @@ fn append(value: &str) -> io::Result<File> {
 /// Ignores an incomplete record at the end, but no other damage.
 fn last_record() -> String {
     let log = fs::read("log").unwrap_or_default();
-    String::from_utf8_lossy(log.chunks_exact(3000).next_back().unwrap_or_default()).into_owned()
+    let (records, _) = log.as_chunks::<3000>();
+    records.last().map_or_default(|record| String::from_utf8_lossy(record).into_owned())
 }
 
 #[test]

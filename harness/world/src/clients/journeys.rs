@@ -86,7 +86,7 @@ where
     let name: Arc<str> = journey.name.as_str().into();
     // The state that was logged last, and the time before which requests say nothing new.
     let logged = Arc::new(Lock::new((true, Instant::now())));
-    for n in 0.. {
+    for n in 0..u64::MAX {
         sleep(gaps.exponential(Duration::from_secs_f64(1.0 / journey.rate))).await;
         let (env, samples, name) = (env.clone(), samples.clone(), name.clone());
         let (request, logged) = (request(n), logged.clone());

@@ -23,7 +23,7 @@ pub async fn run(context: ClientContext) -> Result<(), String> {
     let ClientContext { env, number, pause, history, .. } = context;
     let mut rng = env.rng("operations");
     let mut seen: [Option<Bytes>; KEYS as usize] = Default::default();
-    for n in 0u64.. {
+    for n in 0..u64::MAX {
         sleep(rng.exponential(pause)).await;
         let key = rng.below(KEYS);
         let request = request(&mut rng, key, &seen, &format!("c{number}-{n}"));

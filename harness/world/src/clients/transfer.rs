@@ -55,7 +55,7 @@ pub async fn run(context: ClientContext) -> Result<(), String> {
     while send(&session, &history, client, &open_accounts(number)).await.is_err() {
         sleep(pause).await;
     }
-    for n in 0u64.. {
+    for n in 0..u64::MAX {
         sleep(rng.exponential(pause)).await;
         let read: Request = Step::Get(accounts()).into();
         let Ok(answer) = send(&session, &history, client, &read).await else { continue };

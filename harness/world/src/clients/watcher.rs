@@ -21,7 +21,7 @@ pub async fn run(context: ClientContext) -> Result<(), String> {
     let ClientContext { number, pause, request_timeout, history, .. } = context;
     // etcd gives revision 2 to the first write.
     let mut next = 2;
-    for nth in 0u64.. {
+    for nth in 0..u64::MAX {
         // All watchers but the first ask for previous values.
         let request = pb::WatchCreateRequest {
             key: Bytes::from_static(b"\0"),

@@ -66,7 +66,7 @@ async fn check(customer: Customer, metrics: Metrics) {
     let mut ticks = interval(Duration::from_secs_f64(1.0 / rate));
     // One check at a time: a slow check replaces those that become due meanwhile.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    for n in customer.env.identity().incarnation * IDS_PER_START + 1.. {
+    for n in customer.env.identity().incarnation * IDS_PER_START + 1..u64::MAX {
         ticks.tick().await;
         let (journey, id) = (name.clone(), format!("{name}-{n}"));
         let request = Request { id, journey, amount: 0, card: None, hops: Vec::new() };

@@ -231,7 +231,7 @@ impl Elector {
                 self.kind.write(&mut object, &record);
                 let created = self.client.create(self.kind.path(), &object).await?;
                 self.observed = Some((record, now));
-                self.renewed = Some(created).filter(|_| self.kind == LeaderLock::Leases);
+                self.renewed = (self.kind == LeaderLock::Leases).then_some(created);
                 return Ok(true);
             }
             Err(error) => return Err(error),
@@ -251,7 +251,7 @@ impl Elector {
         assert!(!accessors::resource_version(&object).is_empty(), "updates must be conditional");
         let updated = self.client.update(&path, &object).await?;
         self.observed = Some((record, now));
-        self.renewed = Some(updated).filter(|_| self.kind == LeaderLock::Leases);
+        self.renewed = (self.kind == LeaderLock::Leases).then_some(updated);
         Ok(true)
     }
 }

@@ -60,10 +60,7 @@ impl Reflector {
     /// Follows the collection forever and passes each change to `on`, in order.
     pub async fn run(mut self, mut on: impl FnMut(Delta) + Send) -> Infallible {
         loop {
-            let reason = match self.list_and_watch(&mut on).await {
-                Ok(never) => return never,
-                Err(reason) => reason,
-            };
+            let Err(reason) = self.list_and_watch(&mut on).await;
             self.log_restart(&reason);
             tokio::time::sleep(RELIST_PAUSE).await;
         }

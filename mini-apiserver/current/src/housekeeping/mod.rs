@@ -103,7 +103,7 @@ pub async fn run_selected(
     client: impl Fn(&str) -> Client + Send,
 ) -> Infallible {
     if !selected.has_any(&CONTROLLERS) {
-        return std::future::pending().await;
+        std::future::pending::<Infallible>().await;
     }
     let tasks = env.tasks();
     let inventory = Arc::new(Inventory::default());

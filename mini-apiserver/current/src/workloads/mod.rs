@@ -62,7 +62,7 @@ pub async fn run_selected(env: Env, client: Client, selected: Controllers) -> In
     let starts = STARTS.iter().filter(|(names, _)| selected.has_any(names));
     let starts: Vec<Start> = starts.map(|(_, start)| *start).collect();
     if starts.is_empty() {
-        return std::future::pending().await;
+        std::future::pending::<Infallible>().await;
     }
     let context = Context::start(&env, &client, selected).await;
     starts.iter().for_each(|start| start(&context));

@@ -18,7 +18,7 @@ const QUARTER_HOUR: Duration = Duration::from_secs(900);
 
 /// Writes the time and the number of its beats every 22 s.
 pub async fn heartbeat(client: Client) {
-    for beat in 0.. {
+    for beat in 0..u64::MAX {
         let data =
             json!({ "lastSyncTime": Timestamp::now().to_string(), "beats": format!("{beat}") });
         let _ = apply(&api(&client), "pulse", json!({ "data": data })).await;

@@ -212,7 +212,7 @@ fn state_just_before_the_limit_passes_and_work_at_the_limit_gets_a_longer_one() 
 #[test]
 fn configmap_as_lock_is_no_write_to_strike_or_to_show() {
     let run = async |client: Client| {
-        for renewal in 0.. {
+        for renewal in 0..u32::MAX {
             let annotations =
                 json!({ "control-plane.alpha.kubernetes.io/leader": renewal.to_string() });
             let meta = json!({ "name": "lock", "annotations": annotations });

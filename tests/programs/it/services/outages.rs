@@ -123,7 +123,7 @@ pub async fn transaction_left_open_by_a_deadline(sim: Sim, version: Version) -> 
         };
         let result = timeout(secs(2), work).await;
         if version == Faulty || matches!(result, Ok(Ok(()))) {
-            pool.set(Some(db).filter(|_| !matches!(result, Ok(Err(_)))));
+            pool.set((!matches!(result, Ok(Err(_)))).then_some(db));
         }
         // A late report is not worth a retry.
         if request == "report" { ok() } else { result?.map(|()| ok())? }

@@ -77,7 +77,7 @@ fn next_item(bytes: &[u8]) -> Option<(Item, usize)> {
                 OwnedFrame::Boolean { data, .. } => data.to_string(),
                 _ => frame.to_string()?,
             };
-            return Some((Item::Value(value), size)).filter(|_| size <= bytes.len());
+            return (size <= bytes.len()).then_some((Item::Value(value), size));
         }
     };
     Some((item, line.len()))

@@ -8,6 +8,8 @@
 //! [`changes`] judges each [`spec_change`], and the [`upgrade`] step with its [`hooks`], by [`trials`]: runs that follow
 //! a [`course`]. [`rollouts`] lets these runs converge without nodes. [`hook_needs`] finds hooks that Helm starts too early.
 
+#![expect(clippy::result_large_err, reason = "a violation ends its run, so it is moved only once")]
+
 mod builder;
 mod changes;
 mod controls;
