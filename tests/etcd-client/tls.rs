@@ -28,7 +28,7 @@ async fn request(sim: Sim) -> Result<u16> {
         stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await?;
         std::future::pending().await
     });
-    let client = reqwest::Client::builder().add_root_certificate(root).build()?;
+    let client = reqwest::Client::builder().tls_certs_only([root]).build()?;
     Ok(client.get("https://web/").send().await?.status().as_u16())
 }
 

@@ -69,7 +69,6 @@ fn search(file: &File) -> Option<Vec<Symbol>> {
     let section = sections.iter().find(|it| it.sh_type(endian) == SHT_DYNSYM)?;
     let symbols: &[Sym64<LittleEndian>] = section.data_as_array(endian, data).ok()?;
     let names = sections.section(section.link(endian)).ok()?.data(endian, data).ok()?;
-    let strings = StringTable::new(names, 0, names.len() as u64);
     let describe = |(index, symbol): (u64, &Sym64<LittleEndian>)| {
         let found = names.get(symbol.st_name(endian) as usize..)?;
         let is_named =
@@ -77,7 +76,7 @@ fn search(file: &File) -> Option<Vec<Symbol>> {
         let number = FUNCTIONS.iter().position(is_named)?;
         let value = section.sh_addr(endian).checked_add(index * SYMBOL_SIZE + VALUE_PLACE)?;
         symbol
-            .is_definition(endian, strings)
+            .is_definition(endian, StringTable::<&[u8]>::new(names))
             .then(|| (number as u64, value, symbol.st_value(endian)))
     };
     Some((0..).zip(symbols).filter_map(describe).collect())

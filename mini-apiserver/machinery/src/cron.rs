@@ -90,7 +90,7 @@ impl Schedule {
         } else {
             TimeZone::get(zone).unwrap_or(TimeZone::UTC)
         };
-        let start = Timestamp::from_second(after).ok()?.to_zoned(zone.clone()).datetime();
+        let start = Timestamp::from_second(after).ok()?.to_zoned_datetime(zone.clone()).datetime();
         let start = start.checked_add(1.minute()).ok()?;
         let mut time = start.date().at(start.hour(), start.minute(), 0, 0);
         let end = start.checked_add(5.years()).ok()?;
@@ -105,7 +105,7 @@ impl Schedule {
             } else if !has(self.minutes, time.minute()) {
                 time.checked_add(1.minute()).ok()?
             } else {
-                let found = time.to_zoned(zone.clone()).ok()?.timestamp().as_second();
+                let found = time.to_zoned_datetime(zone.clone()).ok()?.timestamp().as_second();
                 if found > after {
                     return Some(found);
                 }

@@ -378,9 +378,8 @@ fn canonical_base64(text: &str) -> Result<String, String> {
 
 fn base64_error(error: &base64::DecodeError, text: &str) -> String {
     let at = match error {
-        base64::DecodeError::InvalidByte(at, _) | base64::DecodeError::InvalidLastSymbol(at, _) => {
-            *at
-        }
+        base64::DecodeError::InvalidByte(offset, _)
+        | base64::DecodeError::InvalidLastSymbol { offset, .. } => *offset,
         _ => text.len(),
     };
     format!("illegal base64 data at input byte {at}")

@@ -4,7 +4,7 @@ mod encoding;
 mod folder;
 pub mod helm;
 
-use saphyr_parser::{Event, Parser};
+use granit_parser::{Event, Parser};
 use serde_json::Value;
 
 use crate::{text_of, yaml};
@@ -154,14 +154,14 @@ pub fn line_of(text: &str, first: usize, field: &str) -> usize {
     let mut best = None;
     for (event, span) in Parser::new_from_str(&part).map_while(Result::ok) {
         let (opens, scalar) = match &event {
-            Event::MappingEnd | Event::SequenceEnd => {
+            Event::MappingEnd { .. } | Event::SequenceEnd { .. } => {
                 open.pop();
                 continue;
             }
-            Event::MappingStart(..) => (Some(true), ""),
-            Event::SequenceStart(..) => (Some(false), ""),
-            Event::Scalar(text, ..) => (None, &**text),
-            Event::Alias(_) => (None, ""),
+            Event::MappingStart { .. } => (Some(true), ""),
+            Event::SequenceStart { .. } => (Some(false), ""),
+            Event::Scalar { value, .. } => (None, &**value),
+            Event::Alias { .. } => (None, ""),
             _ => continue,
         };
         match open.last_mut() {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use saphyr_parser::{Event, Parser, ScalarStyle, Span, Tag};
+use granit_parser::{Event, Parser, ScalarStyle, Span, Tag};
 use serde_json::{Map, Number, Value};
 
 use crate::bounds::{ADDED_BYTES_MAX, ObjectCount, text_bytes, warn};
@@ -42,15 +42,15 @@ pub fn parse(text: &[u8], faults: &mut Vec<String>) -> Result<Value, String> {
     };
     loop {
         match reader.next()? {
-            (Event::StreamStart | Event::DocumentStart(_) | Event::Nothing, _) => {}
-            (Event::StreamEnd | Event::DocumentEnd, _) => return Ok(Value::Null),
+            (Event::StreamStart { .. } | Event::DocumentStart { .. }, _) => {}
+            (Event::StreamEnd { .. } | Event::DocumentEnd { .. }, _) => return Ok(Value::Null),
             event => return reader.value(event, 0),
         }
     }
 }
 
 struct Reader<'a, 'b> {
-    parser: Parser<'a, saphyr_parser::StrInput<'a>>,
+    parser: Parser<'a, granit_parser::StrInput<'a>>,
     anchors: BTreeMap<usize, Value>,
     /// The size of the values in `anchors`. An anchor inside of another one counts twice.
     anchored_bytes: usize,
@@ -69,7 +69,7 @@ impl<'a> Reader<'a, '_> {
             Some(Err(error)) => {
                 Err(format!("yaml: line {}: {}", error.marker().line(), error.info()))
             }
-            None => Ok((Event::StreamEnd, Span::default())),
+            None => Err("yaml: unexpected end of stream".to_owned()),
         }
     }
 
@@ -78,7 +78,7 @@ impl<'a> Reader<'a, '_> {
             return Err(format!("yaml: line {}: exceeded max depth", span.start.line()));
         }
         let (value, anchor) = match event {
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id: anchor, .. } => {
                 let value = self.anchors.get(&anchor).unwrap_or(&Value::Null);
                 count_copy(value, &mut self.repeated_bytes)?;
                 self.objects.add_those_in(value)?;
@@ -87,23 +87,25 @@ impl<'a> Reader<'a, '_> {
                 }
                 return Ok(value.clone());
             }
-            Event::Scalar(text, _, anchor, Some(tag)) if is_core(&tag, "binary") => {
-                (binary(&text)?, anchor)
+            Event::Scalar { value, anchor_id, tag: Some(tag), .. } if is_type(&tag, "binary") => {
+                (binary(&value)?, anchor_id)
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                (scalar(&text, style, tag.as_deref()), anchor)
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                let is_text = !matches!(style, ScalarStyle::Plain { .. })
+                    || tag.is_some_and(|tag| is_type(&tag, "str"));
+                (if is_text { value.into() } else { plain_scalar(&value) }, anchor_id)
             }
-            Event::SequenceStart(anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 let mut items = Vec::new();
                 loop {
                     match self.next()? {
-                        (Event::SequenceEnd | Event::StreamEnd, _) => break,
+                        (Event::SequenceEnd { .. } | Event::StreamEnd { .. }, _) => break,
                         event => items.push(self.value(event, depth + 1)?),
                     }
                 }
                 (Value::Array(items), anchor)
             }
-            Event::MappingStart(anchor, _) => (self.mapping(depth)?, anchor),
+            Event::MappingStart { anchor_id: anchor, .. } => (self.mapping(depth)?, anchor),
             _ => (Value::Null, 0),
         };
         if anchor != 0 {
@@ -119,11 +121,10 @@ impl<'a> Reader<'a, '_> {
         let (mut fields, mut merged) = (Map::new(), Vec::new());
         loop {
             let (event, span) = match self.next()? {
-                (Event::MappingEnd | Event::StreamEnd, _) => break,
+                (Event::MappingEnd { .. } | Event::StreamEnd { .. }, _) => break,
                 event => event,
             };
-            let is_merge =
-                matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<");
+            let is_merge = matches!(event.scalar(), Some(("<<", ScalarStyle::Plain { .. })));
             let key = match self.value((event, span), depth + 1)? {
                 Value::String(text) => text,
                 Value::Null => "null".to_string(),
@@ -167,8 +168,9 @@ fn count_copy(value: &Value, bytes: &mut usize) -> Result<(), String> {
     Ok(())
 }
 
-fn is_core(tag: &Tag, name: &str) -> bool {
-    tag.is_yaml_core_schema() && tag.suffix == name
+/// Whether a tag is `!!NAME`. The parser's own check knows only YAML 1.2's types, which lack `binary`.
+fn is_type(tag: &Tag, name: &str) -> bool {
+    tag.suffix_in_namespace("tag:yaml.org,2002:").is_some_and(|suffix| suffix == name)
 }
 
 /// Decodes base64 to a text, in which each byte that is not UTF-8 is replaced.
@@ -180,11 +182,7 @@ fn binary(text: &str) -> Result<Value, String> {
     Ok(parts.collect::<String>().into())
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
-    let is_text = tag.is_some_and(|tag| is_core(tag, "str"));
-    if style != ScalarStyle::Plain || is_text {
-        return text.into();
-    }
+fn plain_scalar(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -238,6 +236,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    /// The expected values are those of sigs.k8s.io/yaml 1.6.
+    #[test]
+    fn quoted_strings_and_flow_collections_need_no_indentation() {
+        for (text, expected) in [
+            ("a:\n  - \"x\n  y\"\n", r#"{"a":["x y"]}"#),
+            ("a:\n  - 'x\n\n  '\n", r#"{"a":["x\n"]}"#),
+            ("args:\n- \"echo \\\nb\"\n", r#"{"args":["echo b"]}"#),
+            ("a:\n  b: 'x\n  y'\n", r#"{"a":{"b":"x y"}}"#),
+            ("a: [\n\"x\ny\"]\n", r#"{"a":["x y"]}"#),
+        ] {
+            let value = parse(text.as_bytes(), &mut Vec::new()).expect(text);
+            assert_eq!(value.to_string(), expected);
+        }
+    }
 
     fn read(text: &str) -> Value {
         parse(text.as_bytes(), &mut Vec::new()).expect(text)

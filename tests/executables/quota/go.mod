@@ -2,6 +2,7 @@ module example.com/quota
 
 go 1.27.0
 
+// This release has the bug that the program provokes.
 require google.golang.org/grpc v1.0.4
 
 require (

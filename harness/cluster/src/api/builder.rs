@@ -109,7 +109,7 @@ impl Builder {
     pub fn start_date(mut self, date: &str) -> Self {
         let parsed =
             Date::strptime("%F", date.trim()).ok().filter(|it| (1970..=2200).contains(&it.year()));
-        let Some(midnight) = parsed.and_then(|it| it.to_zoned(TimeZone::UTC).ok()) else {
+        let Some(midnight) = parsed.and_then(|it| it.to_zoned_datetime(TimeZone::UTC).ok()) else {
             panic!("invalid start date {date:?}; expected YYYY-MM-DD between 1970 and 2200")
         };
         self.config.start = WallTime::from_unix(midnight.timestamp().as_second());

@@ -56,8 +56,9 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 /// Visits a path and all below it, each folder before its content, in the order of the file system. It follows
 /// no link, and leaves out what it cannot read.
 pub(super) fn walk(path: &Path, visit: &mut dyn FnMut(&Path, &Metadata)) {
-    for entry in WalkDir::new(path).follow_root_links(false).into_iter().flatten() {
-        if let Ok(found) = entry.metadata() {
+    // Without a limit, a deep tree would use up the descriptors.
+    for entry in WalkDir::new(path).follow_root_links(false).max_open(10).into_iter().flatten() {
+        if let Ok(found) = entry.path().symlink_metadata() {
             visit(entry.path(), &found);
         }
     }

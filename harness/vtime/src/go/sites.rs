@@ -80,7 +80,7 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
     let mut stub = point_stub()?.to_vec();
     let mut segments = header.program_headers(endian, file).ok()?.iter();
     let segment =
-        segments.find(|it| it.p_type(endian) == PT_LOAD && it.p_flags(endian) & PF_X != 0)?;
+        segments.find(|it| it.p_type(endian) == PT_LOAD && it.p_flags(endian).contains(PF_X))?;
     let end = segment.p_vaddr(endian).checked_add(segment.p_memsz(endian))?;
     let address = match end.checked_next_multiple_of(PAGE_SIZE)? - end >= stub.len() as u64 {
         true => end.wrapping_sub(header.e_entry(endian)),

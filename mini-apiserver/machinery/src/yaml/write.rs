@@ -1,7 +1,6 @@
 //! Writes YAML as Kubernetes does (sigs.k8s.io/yaml): keys are ordered, and a list is not indented
 //! below its key.
 
-use saphyr_parser::ScalarStyle;
 use serde_json::Value;
 
 /// The length of a key that needs no `?` before it. YAML limits how far a parser looks for the colon.
@@ -99,10 +98,8 @@ fn literal(text: &str, indent: usize, out: &mut String) {
 /// Returns a text in the simplest style in which it is read as the same text.
 fn inline(text: &str) -> String {
     let is_special = text.chars().any(|c| c.is_control() || needs_escape(c));
-    let is_other_type = text == "<<"
-        || !super::scalar(text, ScalarStyle::Plain, None).is_string()
-        || is_time(text)
-        || is_base_60(text);
+    let is_other_type =
+        text == "<<" || !super::plain_scalar(text).is_string() || is_time(text) || is_base_60(text);
     if is_special || is_other_type {
         // JSON escapes all but a few characters that YAML does not print.
         let escape = |c: char| match c {

@@ -4,8 +4,7 @@ use std::net::Ipv4Addr;
 
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{
-    CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord,
-    SimpleDnsError, TYPE, header_buffer,
+    CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, Question, RCODE, ResourceRecord, header_buffer,
 };
 
 /// The size limit of a UDP response. A client retries over TCP if the response is truncated.
@@ -86,21 +85,8 @@ pub fn answer(query: &[u8], size_max: usize, resolve: &Resolve<'_>) -> Option<Ve
 
 /// Returns the question of a well-formed query that has exactly one.
 fn question(query: &[u8]) -> Option<Question<'static>> {
-    let only =
-        |packet: Packet<'_>| <[_; 1]>::try_from(packet.questions).ok().map(|[it]| it.into_owned());
-    match Packet::parse(query) {
-        // The parser rejects record types that it does not know, such as TLSA, but they need an ordinary empty response.
-        Err(SimpleDnsError::InvalidQType(code)) => {
-            let at = HEADER_SIZE + query[HEADER_SIZE..].iter().position(|it| *it == 0)? + 1;
-            let mut query = query.to_vec();
-            query.get_mut(at..at + 2)?.copy_from_slice(&u16::from(TYPE::A).to_be_bytes());
-            Some(Question {
-                qtype: TYPE::Unknown(code).into(),
-                ..only(Packet::parse(&query).ok()?)?
-            })
-        }
-        packet => only(packet.ok()?),
-    }
+    let [question] = <[_; 1]>::try_from(Packet::parse(query).ok()?.questions).ok()?;
+    Some(question.into_owned())
 }
 
 /// Adds the records that answer a question, after the aliases that lead to them.

@@ -57,7 +57,7 @@ pub fn extension(env: &mut Env) -> Result<(), DeclarationError> {
     env.add_overload(SEARCH, SEARCH, vec![budget(), DYN_TYPE], search)?;
     for operands in 1..=4 {
         let types = [budget(), STRING_TYPE].into_iter().chain((0..operands).map(|_| DYN_TYPE));
-        env.add_overload(CALL, &format!("{CALL}{operands}"), types.collect(), call_priced)?;
+        env.add_overload(CALL, &format!("{CALL}{operands}"), Vec::from_iter(types), call_priced)?;
     }
     Ok(())
 }
