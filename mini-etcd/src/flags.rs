@@ -383,7 +383,7 @@ impl Flags {
         Ok(match (self.auto_compaction_mode, count) {
             (_, Some(0)) => None,
             (Mode::Periodic, Some(hours)) => {
-                Some(AutoCompaction::Periodic(Duration::from_secs(3600) * hours))
+                Some(AutoCompaction::Periodic(Duration::from_hours(1) * hours))
             }
             (Mode::Periodic, None) => {
                 let period =
@@ -437,7 +437,7 @@ mod tests {
         let config = config.unwrap();
         assert_eq!((config.client_addrs.len(), config.initial_cluster.len()), (2, 2));
         assert_eq!(config.quota_bytes, None);
-        let period = Duration::from_secs(5400);
+        let period = Duration::from_mins(90);
         assert_eq!(config.auto_compaction, Some(AutoCompaction::Periodic(period)));
         assert!(!config.strict_reconfig_check && !config.pre_vote);
     }

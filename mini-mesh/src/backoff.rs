@@ -85,7 +85,7 @@ impl EqualJittered {
 
 /// Returns `start·2^n`, at most a day: above every `max`, and without overflow.
 fn doubled(start: Duration, n: u32) -> Duration {
-    const DAY: Duration = Duration::from_secs(86_400);
+    const DAY: Duration = Duration::from_hours(24);
     start.saturating_mul(1 << n.min(30)).min(DAY)
 }
 

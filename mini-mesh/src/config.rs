@@ -132,6 +132,6 @@ mod tests {
         let mut config = Config::new(([127, 0, 0, 1], 8001).into(), Version::V0_9_1);
         assert!(config.check().is_ok());
         config.namespace = "a/b".into();
-        assert!(matches!(config.check(), Err(Error::Name { field: "namespace", .. })));
+        std::assert_matches!(config.check(), Err(Error::Name { field: "namespace", .. }));
     }
 }

@@ -7,7 +7,7 @@ use anatomy_cluster::{Chaos, Postgres, Result, Sim, sim};
 use tokio::time::{sleep, timeout};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_mins(5);
 
 /// Defines the same test for a release of sqlx. Nothing in it aims at the `BEGIN`.
 macro_rules! acknowledged_rows_are_stored {

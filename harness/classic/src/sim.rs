@@ -17,7 +17,7 @@ use crate::host::ClassicHost;
 /// panics if more connections wait.
 const TCP_CAPACITY: usize = 4096;
 /// The longest run. turmoil then returns an error.
-const HORIZON: Duration = Duration::from_secs(365 * 24 * 3600);
+const HORIZON: Duration = Duration::from_hours(365 * 24);
 
 /// The configuration of a simulation.
 #[derive(Clone, Debug)]

@@ -49,7 +49,7 @@ fn measure(folder: &Path, arguments: &[&str]) -> (f64, f64) {
         std::thread::sleep(Duration::from_millis(100));
     }
     let status = child.wait().expect("a child");
-    assert!(matches!(status.code(), Some(0 | 1)), "{arguments:?}: {status}");
+    std::assert_matches!(status.code(), Some(0 | 1), "{arguments:?}: {status}");
     (cpu_time() - before, most)
 }
 

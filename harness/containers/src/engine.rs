@@ -20,7 +20,7 @@ use crate::shared::Shared;
 use crate::{program, volumes};
 
 /// The longest sleep for a time that can be endless.
-const SLEEP_MAX: Duration = Duration::from_secs(24 * 3600);
+const SLEEP_MAX: Duration = Duration::from_hours(24);
 
 /// The pods and containers of all nodes.
 pub(crate) struct Registry {

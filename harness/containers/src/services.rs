@@ -115,7 +115,7 @@ impl Directory for Services {
     }
 
     fn resolve_at(&self, client: Ipv4Addr, server: SocketAddr, name: &str) -> Vec<Record> {
-        let pods = self.objects.get().map(|it| it.pods_at(client)).unwrap_or_default();
+        let pods = self.objects.get().map_or_default(|it| it.pods_at(client));
         if knows_services(server, &pods) {
             self.resolve(name)
         } else {

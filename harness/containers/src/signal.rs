@@ -10,7 +10,7 @@ const REAL_TIME_MAX: i32 = 64;
 /// Returns the number for a text such as `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`.
 pub(crate) fn parse(text: &str) -> Option<i32> {
     let name = text.to_uppercase();
-    let name = name.strip_prefix("SIG").unwrap_or(&name);
+    let name = name.trim_prefix("SIG");
     let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |it| it.1);
     let real_time = |prefix, base: i32| {
         let offset = name.strip_prefix(prefix)?;

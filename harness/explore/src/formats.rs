@@ -70,7 +70,7 @@ pub fn check_replaceable(format: Format, path: &Path) -> io::Result<()> {
 /// `harness_env::text::decode` would refuse a whole file of rows if a kill has cut its last character, and a sweep
 /// resumes at an offset in bytes.
 pub fn without_mark(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
+    bytes.trim_prefix(b"\xef\xbb\xbf")
 }
 
 /// Returns whether a last line without a line end is whole. Editors remove that line end, and

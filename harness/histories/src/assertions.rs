@@ -204,8 +204,8 @@ fn is_true(condition: &Value) -> bool {
 fn place(location: &Value) -> String {
     let text = |key: &str| location[key].as_str().filter(|it| !it.is_empty());
     let Some(file) = text("file") else { return "an unknown place".to_owned() };
-    let line = location["begin_line"].as_u64().map_or(String::new(), |line| format!(":{line}"));
-    let function = text("function").map_or(String::new(), |name| format!(" ({name})"));
+    let line = location["begin_line"].as_u64().map_or_default(|line| format!(":{line}"));
+    let function = text("function").map_or_default(|name| format!(" ({name})"));
     format!("{file}{line}{function}")
 }
 

@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(count.load(Relaxed), 1);
         connection.close();
         for mut body in [bodies.0, bodies.1, bodies.2] {
-            assert!(matches!(body.frame().await, Some(Err(_))));
+            std::assert_matches!(body.frame().await, Some(Err(_)));
         }
         drop(get(&connection).await);
         assert_eq!(count.load(Relaxed), 2);
@@ -243,7 +243,7 @@ mod tests {
         let request = Request::post("http://server/").body(Full::default()).expect("a request");
         let (sent, ()) =
             tokio::join!(timeout(IDLE_TIME, connection.send(request, IDLE_TIME)), server);
-        assert!(matches!(sent, Ok(Ok(Err(_)))), "{sent:?}");
+        std::assert_matches!(sent, Ok(Ok(Err(_))));
         assert!(timeout(IDLE_TIME, listener.accept()).await.is_err(), "no second connection");
     }
 
@@ -280,7 +280,7 @@ mod tests {
             drop(get(&connection).await);
             assert!(timeout(IDLE_TIME, watch.frame()).await.is_err(), "the response continues");
             connection.close();
-            assert!(matches!(watch.frame().await, Some(Err(_))));
+            std::assert_matches!(watch.frame().await, Some(Err(_)));
         }
     }
 }

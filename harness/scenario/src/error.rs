@@ -79,8 +79,9 @@ impl Error {
         if end - start <= LINE_MAX {
             return (Cow::Borrowed(&self.text), 1, self.span.clone());
         }
-        let from = boundary(&self.text, self.span.start.saturating_sub(LINE_MAX / 4)).max(start);
-        let to = boundary(&self.text, from + LINE_MAX).min(end);
+        let from =
+            self.text.floor_char_boundary(self.span.start.saturating_sub(LINE_MAX / 4)).max(start);
+        let to = self.text.floor_char_boundary(from + LINE_MAX).min(end);
         let head = if from > start { "… " } else { "" };
         let tail = if to < end { " …" } else { "" };
         let text = format!("{head}{}{tail}", &self.text[from..to]);
@@ -126,13 +127,13 @@ impl Problem {
 
     /// Adds the file and the line.
     pub(super) fn into_error(self, file: &str, text: &str) -> Error {
-        let start = boundary(text, self.span.start);
-        let end = boundary(text, self.span.end.max(start));
+        let start = text.floor_char_boundary(self.span.start);
+        let end = text.floor_char_boundary(self.span.end.max(start));
         // Mark only the first line of a table.
         let end = text[start..end].find('\n').map_or(end, |newline| start + newline);
         let mut message = self.message;
         if message.len() > MESSAGE_MAX {
-            message.truncate(boundary(&message, MESSAGE_MAX));
+            message.truncate(message.floor_char_boundary(MESSAGE_MAX));
             message.push('…');
         }
         Error {
@@ -144,10 +145,6 @@ impl Problem {
             help: self.help.as_deref().map(escape::terminal),
         }
     }
-}
-
-fn boundary(text: &str, at: usize) -> usize {
-    (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
 }
 
 #[test]

@@ -137,7 +137,7 @@ mod tests {
             assert!(message.starts_with("this row has format 3, which is newer"), "{message}");
         }
         for text in ["format = 0", "format = -1", "format = 1.5", "format = \"1\""] {
-            assert!(matches!(ROW.of_toml(text), Err(FormatError::Invalid { .. })), "{text}");
+            std::assert_matches!(ROW.of_toml(text), Err(FormatError::Invalid { .. }), "{text}");
         }
     }
 }

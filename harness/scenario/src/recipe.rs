@@ -257,7 +257,7 @@ impl Settings {
         let mut settings = self.clone();
         for change in recipe.iter().filter(|change| change.at <= at) {
             let Effect::Level { name, level } = &change.effect else { continue };
-            let time = self.start_override(name).map_or(String::new(), |time| format!("@{time}"));
+            let time = self.start_override(name).map_or_default(|time| format!("@{time}"));
             settings.replace_text(name, Some(format!("{level}{time}")));
         }
         settings

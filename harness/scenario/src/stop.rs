@@ -13,7 +13,7 @@ use crate::recipe::time;
 use crate::{Outcome, Request, Scenario, escape, suggest};
 
 /// How far a stop time can lie before the first act or after the last one.
-const MARGIN: Duration = Duration::from_secs(3600);
+const MARGIN: Duration = Duration::from_hours(1);
 const NANOS_PER_MILLI: i64 = 1_000_000;
 
 /// When a violation occurred, and what makes it the same as one in another run.
@@ -103,7 +103,7 @@ impl Request {
 impl Outcome {
     /// Returns one item for each violation, or none if an earlier release stored the outcome.
     pub fn violation_details(&self) -> &[ViolationDetail] {
-        self.classification.as_ref().map(|it| &it.violations[..]).unwrap_or_default()
+        self.classification.as_ref().map_or_default(|it| &it.violations[..])
     }
 
     /// Returns the command that stops the run just before a violation and saves its artifacts.

@@ -109,8 +109,8 @@ fn level_of_a_factor_decides_trigger_and_rollout_of_a_step() {
     let mut settings = scenario.defaults();
     let outage = scenario.act("outage").expect("an act");
     let restart = &outage.steps[3];
-    assert_eq!(restart.action, Action::RestartMesh { within: Duration::from_secs(36 * 60) });
-    assert_eq!(restart.at, Duration::from_secs(19 * 60));
+    assert_eq!(restart.action, Action::RestartMesh { within: Duration::from_mins(36) });
+    assert_eq!(restart.at, Duration::from_mins(19));
     assert_eq!(restart.trigger(&settings), StepTrigger::OnSymptom);
     settings.set(&scenario, "mesh-restart=forced").expect("a level");
     assert_eq!(restart.trigger(&settings), StepTrigger::Always);
@@ -399,7 +399,7 @@ fn fault_can_target_every_machine_of_a_bank() {
     ] {
         let (read, _) = bank_with(does);
         let scenario = read.unwrap_or_else(|error| panic!("{does}: {error}"));
-        assert!(matches!(scenario.main_act().steps[0].action, Action::Fault(_)), "{does}");
+        std::assert_matches!(scenario.main_act().steps[0].action, Action::Fault(_), "{does}");
     }
 }
 

@@ -20,7 +20,7 @@ use crate::real_plane::{RealParts, RealPlane};
 use crate::search::GATEWAY;
 
 /// The time in which real programs have to become ready.
-const READY_MAX: Duration = Duration::from_secs(120);
+const READY_MAX: Duration = Duration::from_mins(2);
 
 /// The configuration of a cluster. By default, one machine runs etcd, the apiserver (Kubernetes 1.35), the controllers
 /// and the scheduler. There are no nodes, so pods stay pending.

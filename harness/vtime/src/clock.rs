@@ -6,7 +6,7 @@ use std::time::Duration;
 /// `float` has to resolve a nanosecond.
 pub(crate) const UPTIME: Duration = Duration::from_secs(100_000);
 /// Longer waits have no deadline.
-pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+pub(crate) const FOREVER: Duration = Duration::from_hours(100 * 365 * 24);
 /// A CPU-time clock runs this many times slower than the others.
 pub(crate) const IDLENESS: u32 = 100;
 

@@ -24,7 +24,7 @@ use crate::scheduler::Preview;
 use crate::snapshot;
 
 /// The time between two runs of a program that nothing wakes.
-const IDLE: Duration = Duration::from_secs(24 * 3600);
+const IDLE: Duration = Duration::from_hours(24);
 
 /// The part of a simulation that surrounds a program: it takes the output, and gives the input.
 pub trait Host: Send {

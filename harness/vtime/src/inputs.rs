@@ -147,7 +147,7 @@ pub(crate) fn is_recording(container: &Shared) -> bool {
 /// Records an absolute path as the programs of a container see it.
 pub(crate) fn note(container: &Shared, path: &Path, is_opened: bool) {
     let sources = match &container.root {
-        Some(root) => root.upgrade().map(|root| root.sources(path)).unwrap_or_default(),
+        Some(root) => root.upgrade().map_or_default(|root| root.sources(path)),
         None => vec![path.to_owned()],
     };
     // These have no files of the machine, and the stores are reached through /proc.

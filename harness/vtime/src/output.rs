@@ -170,7 +170,7 @@ impl Output {
 
     /// Returns the bytes since the last call, if they are kept.
     pub fn take_bytes(&mut self) -> Vec<u8> {
-        self.bytes.as_mut().map(std::mem::take).unwrap_or_default().into()
+        self.bytes.as_mut().map_or_default(std::mem::take).into()
     }
 
     /// Returns the complete lines since the last call.

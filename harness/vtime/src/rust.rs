@@ -74,7 +74,7 @@ fn has_mark(file: &[u8]) -> Option<bool> {
 #[test]
 fn this_program_has_the_functions_and_a_part_of_it_has_none() {
     let file = std::fs::read(std::env::current_exe().unwrap()).unwrap();
-    assert!(matches!(search(&file), Some(Panics::At { before_hook: Some(_), .. })));
+    std::assert_matches!(search(&file), Some(Panics::At { before_hook: Some(_), .. }));
     assert_eq!(has_mark(&file), Some(true));
     for length in [0, 64, 4096, file.len() - 1] {
         assert_eq!(search(&file[..length]), None);

@@ -175,7 +175,7 @@ impl FromStr for Controllers {
         let (mut on, mut mentioned, mut others) = (Self::NONE, Self::NONE, Self::NONE);
         for item in list.split(',').map(str::trim).filter(|item| !item.is_empty()) {
             let (name, is_on) = item.strip_prefix('-').map_or((item, true), |name| (name, false));
-            let short = match name.strip_suffix(SUFFIX).unwrap_or(name) {
+            let short = match name.trim_suffix(SUFFIX) {
                 // One controller does the work of both.
                 "taint-eviction" => "node-lifecycle",
                 short => short,

@@ -33,8 +33,8 @@ pub fn abridge(text: &str, max: usize) -> Cow<'_, str> {
     if text.len() <= max {
         return text.into();
     }
-    let boundary = |at: usize| (0..=at).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
-    let (head, tail) = (boundary(max / 2), boundary(text.len() - max / 2));
+    let head = text.floor_char_boundary(max / 2);
+    let tail = text.floor_char_boundary(text.len() - max / 2);
     format!("{}...{}", &text[..head], &text[tail..]).into()
 }
 

@@ -70,7 +70,7 @@ impl Options {
                 None
             }
         };
-        let dry_run = document["dryRun"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let dry_run = document["dryRun"].as_array().map_or_default(Vec::as_slice);
         if dry_run.iter().any(|value| value != "All") {
             causes.push(Cause::not_supported("dryRun", &json!(dry_run), &["All"]));
         }

@@ -87,7 +87,7 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
 /// accepts `1 hour`, `1,5s` and `PT1H`.
 pub fn parse_duration(text: &str) -> Option<SignedDuration> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let mut rest = text.trim_prefix(['+', '-']);
     if rest == "0" {
         return Some(SignedDuration::ZERO);
     }

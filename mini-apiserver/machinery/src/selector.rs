@@ -190,7 +190,7 @@ fn parse_field(whole: &str, part: &str, resource: &Resource) -> Result<Field, St
     };
     let (name, equal, value) = match name.strip_suffix('!') {
         Some(name) => (name, false, unescape(value)?),
-        None => (name, true, unescape(value.strip_prefix('=').unwrap_or(value))?),
+        None => (name, true, unescape(value.trim_prefix('='))?),
     };
     let own = &resource.selectable_fields;
     let is_default = own.is_empty() && !resource.is_custom();

@@ -203,7 +203,7 @@ fn number(text: &str) -> Option<Number> {
     let text = text.replace('_', "");
     let (is_negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
-        None => (false, text.strip_prefix('+').unwrap_or(&text)),
+        None => (false, text.trim_prefix('+')),
     };
     let lower = digits.to_ascii_lowercase();
     let (digits, base) = match lower.get(..2) {

@@ -25,7 +25,7 @@ use crate::Version;
 const MASTER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 /// The time after which an idle connection is closed. Kubernetes does so after 90 s, like its clients. This
 /// server waits longer, because in HTTP/1.1 a request can meet the end of its connection.
-const IDLE_TIME: Duration = Duration::from_secs(180);
+const IDLE_TIME: Duration = Duration::from_mins(3);
 /// The number of writes between two snapshots of the embedded etcd, which holds them in memory.
 const SNAPSHOT_COUNT: u64 = 2_000;
 

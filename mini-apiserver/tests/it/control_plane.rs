@@ -163,7 +163,7 @@ impl Cluster {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        match tokio::time::timeout(Duration::from_secs(120), wait).await {
+        match tokio::time::timeout(Duration::from_mins(2), wait).await {
             Ok(found) => found,
             Err(_) => panic!("timeout waiting for {what}: {:#}", self.dump().await),
         }

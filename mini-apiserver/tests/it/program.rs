@@ -54,7 +54,7 @@ impl Program {
     fn spawn(name: &str, port: &str, arguments: &[&str], files: Option<u32>) -> Self {
         let dir = std::env::temp_dir().join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).expect("a folder for the clients");
-        let limit = files.map_or(String::new(), |files| format!("ulimit -n {files} && "));
+        let limit = files.map_or_default(|files| format!("ulimit -n {files} && "));
         let mut child = Command::new("sh")
             .args(["-c", &format!(r#"{limit}exec "$@""#), "sh", PATH])
             .args([port, "--kubeconfig"])

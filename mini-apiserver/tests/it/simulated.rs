@@ -71,7 +71,7 @@ fn run(seed: u64) -> Report<()> {
         let exit = node.exited().await;
         assert_eq!(exit, harness_sim::Exit::Returned(Ok(())));
         // An idle hour must cost little real time.
-        tokio::time::sleep(Duration::from_secs(3600)).await;
+        tokio::time::sleep(Duration::from_hours(1)).await;
     })
 }
 

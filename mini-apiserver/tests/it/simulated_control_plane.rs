@@ -144,7 +144,7 @@ async fn wait_until_settled(client: &Client, without: &str) -> Duration {
         if whole.count() == SERVICE_COUNT {
             return begun.elapsed();
         }
-        assert!(begun.elapsed() < Duration::from_secs(3600), "timeout: {list:#}");
+        assert!(begun.elapsed() < Duration::from_hours(1), "timeout: {list:#}");
     }
 }
 
@@ -205,7 +205,7 @@ fn run(seed: u64) -> Report<Vec<Duration>> {
         took.push(measure_recovery(&world, "await", NODES[2]).await);
         // The node returns. Its pods were deleted in the meantime.
         let _kubelet = start_kubelet(&world, 2, runtimes[2].clone());
-        tokio::time::sleep(Duration::from_secs(120)).await;
+        tokio::time::sleep(Duration::from_mins(2)).await;
         assert!(runtimes[2].running().is_empty(), "sandboxes without a pod must stop");
         took
     })
@@ -215,9 +215,9 @@ fn run(seed: u64) -> Report<Vec<Duration>> {
 fn services_recover_from_the_loss_of_a_node_and_a_leader() {
     let report = run(1);
     let [deploy, recover] = report.result[..] else { panic!("{:?}", report.result) };
-    assert!(deploy < Duration::from_secs(120), "{deploy:?}");
+    assert!(deploy < Duration::from_mins(2), "{deploy:?}");
     // The time counts from the last heartbeat.
-    let eviction = Duration::from_secs(5 * 60);
+    let eviction = Duration::from_mins(5);
     assert!(recover > eviction && recover < 2 * eviction, "{recover:?}");
     let leaders: Vec<_> = report
         .events
@@ -297,7 +297,7 @@ fn reads_in_two_minutes(version: Version) -> usize {
             Ok::<(), String>(())
         });
         assert_eq!(operator.exited().await, harness_sim::Exit::Returned(Ok(())));
-        tokio::time::sleep(Duration::from_secs(120)).await;
+        tokio::time::sleep(Duration::from_mins(2)).await;
         *counted.lock().expect("no panic")
     });
     report.result

@@ -167,9 +167,9 @@ async fn revisions_are_kept_for_five_minutes_and_then_compacted() {
         create_map(&rig, "a").await;
         let old = rig.revision().await;
         create_map(&rig, "b").await;
-        sleep(Duration::from_secs(9 * 60)).await;
+        sleep(Duration::from_mins(9)).await;
         rig.read("any", old).await.expect("the first round only notes the revision");
-        sleep(Duration::from_secs(2 * 60)).await;
+        sleep(Duration::from_mins(2)).await;
         rig.read("any", old).await.expect_err("it is compacted");
         assert_eq!(names(rig.send("GET", MAPS, None).await.body()), ["a", "b"]);
     }
@@ -179,7 +179,7 @@ async fn revisions_are_kept_for_five_minutes_and_then_compacted() {
 async fn version_of_a_list_can_be_read_after_a_write_of_the_compactor() {
     let rig = Rig::new().await;
     let _apiserver = rig.apiserver(Version::V1_35).await;
-    sleep(Duration::from_secs(6 * 60)).await;
+    sleep(Duration::from_mins(6)).await;
     let path = format!("{MAPS}?resourceVersion={}", rig.revision().await);
     rig.client.list(&path).await.expect("the cache has this version");
 }

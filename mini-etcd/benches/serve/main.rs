@@ -97,7 +97,7 @@ fn main() -> ExitCode {
         let cells: Vec<String> = measured.iter().map(cell).collect();
         let etcd = measured.get(1);
         let ratio = etcd.map(|etcd| measured[0].per_second / etcd.per_second);
-        let ratio_text = ratio.map_or(String::new(), |ratio| format!("{ratio:.2}"));
+        let ratio_text = ratio.map_or_default(|ratio| format!("{ratio:.2}"));
         let theirs = cells.get(1).map_or("", String::as_str);
         println!("{:<22} {:>24} {theirs:>24}   {ratio_text}", load.to_string(), cells[0]);
         slower |= ratio.is_some_and(|ratio| ratio < 1.0);

@@ -25,7 +25,7 @@ use super::transport::Transport;
 pub(super) const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// grpc-go 1.0.4 `backoff.go`, `DefaultBackoffConfig`.
 const BACKOFF_BASE: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(120);
+const BACKOFF_MAX: Duration = Duration::from_mins(2);
 const BACKOFF_FACTOR: f64 = 1.6;
 const BACKOFF_JITTER: f64 = 0.2;
 

@@ -348,11 +348,11 @@ mod tests {
     #[test]
     fn new_leader_uses_the_remaining_time_from_checkpoints() {
         let (mut lessor, now) = lessor();
-        lessor.set_checkpoints(Some(Duration::from_secs(300)));
+        lessor.set_checkpoints(Some(Duration::from_mins(5)));
         lessor.grant(1, 1000, now).unwrap();
         lessor.grant(2, 200, now).unwrap();
         assert!(lessor.due_checkpoints(now + Duration::from_secs(299), 10).is_empty());
-        let noted = now + Duration::from_secs(300);
+        let noted = now + Duration::from_mins(5);
         assert_eq!(lessor.due_checkpoints(noted, 10), [(1, 700)], "the other is too short");
         lessor.checkpoint(1, 700, noted);
         let mut next = Lessor::new(Duration::from_secs(1));
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn renewal_requires_reset_of_the_checkpoint() {
         let (mut lessor, now) = lessor();
-        lessor.set_checkpoints(Some(Duration::from_secs(300)));
+        lessor.set_checkpoints(Some(Duration::from_mins(5)));
         lessor.grant(1, 1000, now).unwrap();
         lessor.checkpoint(1, 700, now);
         assert_eq!(lessor.renew(1, now), Ok(Renewed::Noted));

@@ -145,7 +145,7 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {
 
 fn holds(store: &Store, compare: &Compare) -> bool {
     let keys = Keys::new(compare.key.clone(), compare.range_end.clone());
-    let kvs = store.range(&keys, 0, 0).map(|found| found.kvs).unwrap_or_default();
+    let kvs = store.range(&keys, 0, 0).map_or_default(|found| found.kvs);
     if kvs.is_empty() {
         // A missing key has no value, and 0 in all other fields.
         return compare.target() != CompareTarget::Value && fits(compare, &KeyValue::default());

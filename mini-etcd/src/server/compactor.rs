@@ -13,8 +13,8 @@ use super::rpc_error::RpcError;
 use super::shared::Shared;
 
 /// The maximum interval of periodic compaction, and the interval of compaction by revisions.
-const HOUR: Duration = Duration::from_secs(3600);
-const BETWEEN_REVISIONS: Duration = Duration::from_secs(300);
+const HOUR: Duration = Duration::from_hours(1);
+const BETWEEN_REVISIONS: Duration = Duration::from_mins(5);
 /// Recorded revisions per interval.
 const NOTES: u32 = 10;
 

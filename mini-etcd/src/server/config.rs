@@ -176,11 +176,11 @@ impl Config {
             max_request_bytes: 1536 << 10,
             quota_bytes: Some(2 << 30),
             quota_revisions: None,
-            lease_checkpoints: (profile >= Profile::V3_4).then_some(Duration::from_secs(300)),
+            lease_checkpoints: (profile >= Profile::V3_4).then_some(Duration::from_mins(5)),
             auto_compaction: None,
             secure_port: None,
             // etcd 3.2 etcdserver/api/v3rpc/watch.go `progressReportInterval`.
-            progress_interval: Duration::from_secs(600),
+            progress_interval: Duration::from_mins(10),
             unsafe_no_fsync: false,
             costs: Costs::default(),
             program: ProgramSettings::default(),

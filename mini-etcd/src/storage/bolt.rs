@@ -211,7 +211,7 @@ fn write(file: &mut Pages, kind: u16, elements: Vec<Element>) -> Element {
         }
     }
     file.resize(start + pages * PAGE, 0);
-    let key = elements.into_iter().next().map(|first| first.key).unwrap_or_default();
+    let key = elements.into_iter().next().map_or_default(|first| first.key);
     Element { key, rest: Rest::Page(id) }
 }
 

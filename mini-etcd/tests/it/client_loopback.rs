@@ -165,7 +165,7 @@ async fn status_of_a_stopped_member_is_an_error() {
     let member = Member::start(None, None, Arc::default()).await;
     let client = client(&[&member], Generation::Grpc104);
     let addr = member.addr;
-    assert!(matches!(client.status(addr).await, Err(Error::Status(Code::Unimplemented, _))));
+    std::assert_matches!(client.status(addr).await, Err(Error::Status(Code::Unimplemented, _)));
     drop(member);
     match client.status(addr).await {
         Err(Error::Dial { endpoint, .. }) => assert_eq!(endpoint, addr),

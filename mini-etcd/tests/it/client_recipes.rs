@@ -48,7 +48,7 @@ async fn lock_is_granted_in_queue_order() {
     let mut first = Mutex::new(&sessions[0], "l");
     let (mut second, mut third) = (Mutex::new(&sessions[1], "l"), Mutex::new(&sessions[2], "l"));
     first.lock().await.unwrap();
-    assert!(matches!(second.try_lock().await, Err(RecipeError::Locked)));
+    std::assert_matches!(second.try_lock().await, Err(RecipeError::Locked));
     assert_eq!(queue_length(&client, "l/").await, 1, "try_lock leaves the queue");
     let order = std::sync::Mutex::new(Vec::new());
     tokio::join!(
@@ -70,7 +70,7 @@ async fn lock_is_granted_in_queue_order() {
     );
     assert_eq!(*order.lock().unwrap(), [2, 3]);
     assert!(third.is_owner().is_some() && first.is_owner().is_none());
-    assert!(matches!(first.unlock().await, Err(RecipeError::NotLeader)));
+    std::assert_matches!(first.unlock().await, Err(RecipeError::NotLeader));
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn session_that_expires_in_the_queue_does_not_get_the_lock() {
         client.lease_revoke(LeaseRevokeRequest { id: b.lease() }).await.unwrap();
         held.unlock().await.unwrap();
     });
-    assert!(matches!(locked, Err(RecipeError::SessionExpired)), "{locked:?}");
+    std::assert_matches!(locked, Err(RecipeError::SessionExpired));
 }
 
 #[tokio::test]
@@ -137,7 +137,7 @@ async fn election_has_one_leader_whose_values_are_observed() {
     assert_eq!(&seen.unwrap().value[..], b"one");
     one.proclaim("one again").await.unwrap();
     assert_eq!(&observer.next().await.unwrap().value[..], b"one again");
-    assert!(matches!(two.proclaim("two").await, Err(RecipeError::NotLeader)));
+    std::assert_matches!(two.proclaim("two").await, Err(RecipeError::NotLeader));
     let (won, ()) = tokio::join!(two.campaign("two"), async {
         until_queue_length(&client, "e/", 2).await;
         assert_eq!(&leader_value(&one).await[..], b"one again");
@@ -145,7 +145,7 @@ async fn election_has_one_leader_whose_values_are_observed() {
     });
     won.unwrap();
     assert_eq!(&observer.next().await.unwrap().value[..], b"two");
-    assert!(matches!(one.proclaim("late").await, Err(RecipeError::NotLeader)));
+    std::assert_matches!(one.proclaim("late").await, Err(RecipeError::NotLeader));
 }
 
 async fn leader_value(election: &Election<'_>) -> Vec<u8> {

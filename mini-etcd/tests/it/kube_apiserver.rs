@@ -55,7 +55,7 @@ impl Apiserver {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
-        timeout(Duration::from_secs(120), waiting).await.expect("the condition is met in time");
+        timeout(Duration::from_mins(2), waiting).await.expect("the condition is met in time");
     }
 
     async fn curl(&self, args: &[&str], path: &str) -> String {

@@ -15,7 +15,7 @@ use crate::backoff::EqualJittered;
 /// Failures in a row that mark an endpoint dead (linkerd's `FailureAccrualConfig` default).
 pub const FAILURES: u32 = 5;
 const MARK_DEAD_MIN: Duration = Duration::from_secs(5);
-const MARK_DEAD_MAX: Duration = Duration::from_secs(300);
+const MARK_DEAD_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {

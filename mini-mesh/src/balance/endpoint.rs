@@ -22,7 +22,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Idle connections kept for each endpoint. linkerd has no limit.
 const IDLE_MAX: usize = 16;
 /// How long an idle connection can be reused. linkerd has no limit.
-const IDLE_TIME: Duration = Duration::from_secs(600);
+const IDLE_TIME: Duration = Duration::from_mins(10);
 
 /// A request to an endpoint without a response.
 #[derive(Debug, thiserror::Error)]

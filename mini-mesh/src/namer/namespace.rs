@@ -175,14 +175,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn lookup_waits_for_the_first_list_only() {
         let namespace = Namespace::new("default", Version::V0_9_1);
-        let wait = Duration::from_secs(3600);
+        let wait = Duration::from_hours(1);
         assert!(tokio::time::timeout(wait, namespace.resolve("a")).await.is_err());
 
         let initialize = async { namespace.initialize(&list("a")) };
         let (resolution, initialized) = tokio::join!(biased; namespace.resolve("a"), initialize);
         assert!(initialized.is_ok());
-        assert!(matches!(resolution, Resolution::Bound(_)));
-        assert!(matches!(namespace.lookup("b"), Some(Resolution::Neg)));
+        std::assert_matches!(resolution, Resolution::Bound(_));
+        std::assert_matches!(namespace.lookup("b"), Some(Resolution::Neg));
     }
 
     #[tokio::test(start_paused = true)]
@@ -192,6 +192,6 @@ mod tests {
         let mut null = list("a").items.unwrap().remove(0);
         null.subsets = None;
         assert!(namespace.update(&Event::Modified(null)).is_err());
-        assert!(matches!(namespace.lookup("a"), Some(Resolution::Bound(_))));
+        std::assert_matches!(namespace.lookup("a"), Some(Resolution::Bound(_)));
     }
 }

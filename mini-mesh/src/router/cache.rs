@@ -99,7 +99,7 @@ mod tests {
         let (mut cache, start) = (BindingCache::default(), Instant::now());
         let first = cache.lease(&path(0), start, || 1);
         cache.release(&path(0), &first, start);
-        assert_eq!(*cache.lease(&path(0), start + Duration::from_secs(86_400), || 2), 1);
+        assert_eq!(*cache.lease(&path(0), start + Duration::from_hours(24), || 2), 1);
     }
 
     #[test]

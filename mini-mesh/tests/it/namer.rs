@@ -120,7 +120,7 @@ async fn null_subsets_in_an_event_freeze_the_cache_in_0_9_1_only() {
         assert_eq!(lab.get("ledger").await.body, after);
         // The frozen proxy still reads the stream.
         assert_eq!(lab.api.watch_count(), 1);
-        tokio::time::sleep(Duration::from_secs(3600)).await;
+        tokio::time::sleep(Duration::from_hours(1)).await;
         assert_eq!(lab.get("ledger").await.body, after, "it never recovers");
         let frozen = lab.admin("/admin/routes.json").await.body.contains("NullPointerException");
         assert_eq!(frozen, version == V0_9_1);
@@ -207,7 +207,7 @@ async fn lists_and_watches_are_retried_while_the_apiserver_responds_5xx() {
     lab.settle().await;
     lab.api.watch_status(Some(503));
     lab.api.end_watches();
-    tokio::time::sleep(Duration::from_secs(300)).await;
+    tokio::time::sleep(Duration::from_mins(5)).await;
     lab.api.watch_status(None);
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(lab.api.watch_count(), 1);
@@ -231,7 +231,7 @@ async fn forbidden_or_invalid_watch_is_never_retried() {
         lab.settle().await;
         lab.api.watch_status(None);
         lab.api.requests();
-        tokio::time::sleep(Duration::from_secs(3600)).await;
+        tokio::time::sleep(Duration::from_hours(1)).await;
         assert_eq!(lab.api.requests(), [""; 0], "{how}");
         assert_eq!(lab.get("ledger").await.body, "2", "{how}: the frozen cache is still in use");
     }
@@ -242,7 +242,7 @@ async fn list_has_no_timeout_if_the_apiserver_never_responds() {
     let (lab, _pods) = lab(V0_9_1, "[]").await;
     lab.api.silence();
     assert_eq!(lab.get("ledger").await.status, 502);
-    tokio::time::sleep(Duration::from_secs(7200)).await;
+    tokio::time::sleep(Duration::from_hours(2)).await;
     let requests = lab.api.requests();
     assert_eq!(requests.len(), 1);
     assert!(requests[0].contains("authorization: Bearer secret\r\n"), "{}", requests[0]);

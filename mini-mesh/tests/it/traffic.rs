@@ -123,7 +123,7 @@ async fn request_has_no_timeout_if_the_pod_never_responds() {
     let lab = lab(&[1]).await;
     let one = lab.pod(1).await;
     one.set_status(0);
-    let hour = Duration::from_secs(3600);
+    let hour = Duration::from_hours(1);
     assert!(tokio::time::timeout(hour, lab.get("ledger")).await.is_err());
     assert_eq!(one.requests(), 1);
 }

@@ -27,7 +27,7 @@ pub fn run(n: usize, load: Load, budget: Duration, tick_ms: u64) -> Measured {
     sim.start("m0", "", "leader", move |env| {
         lead_from(env, followers.clone(), load, ready.clone())
     });
-    let connected = sim.run_until(Duration::from_secs(600), || *is_ready.borrow());
+    let connected = sim.run_until(Duration::from_mins(10), || *is_ready.borrow());
     assert_eq!(connected, Ok(true));
     let (began, at) = (cpu(), sim.elapsed());
     while cpu() - began < budget {

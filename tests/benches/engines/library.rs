@@ -20,7 +20,7 @@ pub enum Sockets {
 }
 
 pub fn run(n: usize, load: Load, budget: Duration, sockets: Sockets) -> Measured {
-    let year = Duration::from_secs(365 * 24 * 3600);
+    let year = Duration::from_hours(365 * 24);
     let run = sim().max_hosts(n).time_limit(year).run(async |sim| {
         let service = Service::default();
         for i in 1..n {

@@ -28,7 +28,7 @@ mod tests {
     #[test]
     fn timeout_parses_a_number_and_a_unit() {
         assert_eq!(parse("500m"), Some(Duration::from_millis(500)));
-        assert_eq!(parse("2H"), Some(Duration::from_secs(7200)));
+        assert_eq!(parse("2H"), Some(Duration::from_hours(2)));
         assert_eq!(parse("99999999n"), Some(Duration::from_nanos(99_999_999)));
     }
 

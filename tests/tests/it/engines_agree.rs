@@ -23,7 +23,7 @@ const ZONES: &str = "aabbc";
 const LOST: &str = "a";
 const WRITES: usize = 10;
 /// The timeout of an act.
-const ACT_TIMEOUT: Duration = Duration::from_secs(300);
+const ACT_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The fault that affects the zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -118,7 +118,7 @@ fn member_removal_fails_without_a_quorum() {
     let late = run("zone-loss-9", &["remove-silent=forced@+110s"], None);
     assert_eq!(late.severity, Severity::Total);
     let failed = late.timeline.iter().find(|entry| entry.kind == "step.failed");
-    let error = failed.map(|entry| entry.text.as_str()).unwrap_or_default();
+    let error = failed.map_or_default(|entry| entry.text.as_str());
     assert!(error.contains("etcdserver: request timed out"), "{:?}", late.timeline);
 }
 

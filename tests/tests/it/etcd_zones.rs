@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::etcd_cluster::{Member, Session, config, run_member};
 
 /// The client waits up to two minutes between its attempts to connect (grpc-go 1.0).
-const RECONNECT: Duration = Duration::from_secs(180);
+const RECONNECT: Duration = Duration::from_mins(3);
 
 /// Runs `test` on a cluster in three zones. `sweep` also checks that the run is deterministic.
 fn run(size: usize, test: impl AsyncFn(Sim, Session, Vec<Member>) + Sync) {

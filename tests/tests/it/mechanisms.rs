@@ -82,8 +82,8 @@ fn drained_pod_is_pending_until_the_autoscaler_has_added_a_node() {
         ..Shop::default()
     };
     let run = shop.run(2, &[(0, "drain", "on = 'node-1'")]);
-    assert!(matches!(run.times("pod.pending")[..], [0..5]), "{}", run.page());
-    assert!(matches!(run.times("node.added")[..], [30..45]), "{}", run.page());
+    std::assert_matches!(run.times("pod.pending")[..], [0..5], "{}", run.page());
+    std::assert_matches!(run.times("node.added")[..], [30..45], "{}", run.page());
 }
 
 #[test]
@@ -93,8 +93,8 @@ fn cache_delays_the_loss_of_dns_and_stale_answers_hide_it() {
     let with = |edge| {
         Shop { edge, service, ..Shop::default() }.run(2, &[(0, "remove", "service = 'dns'")])
     };
-    assert!(matches!(with("").times("dns.failed")[..], [0..15]));
-    assert!(matches!(with("dns-cache = '90s'").times("dns.failed")[..], [60..80]));
+    std::assert_matches!(with("").times("dns.failed")[..], [0..15]);
+    std::assert_matches!(with("dns-cache = '90s'").times("dns.failed")[..], [60..80]);
     assert_unharmed(&with("dns-stale = true"));
 }
 

@@ -82,7 +82,7 @@ fn violation_fails_the_test_unless_it_is_allowed() {
         return;
     }
     let violations = scenario(FAILING_CHECK).allow_violations().run().violations();
-    assert!(matches!(&violations[..], [one] if one.contains("intact")), "{violations:?}");
+    std::assert_matches!(&violations[..], [one] if one.contains("intact"), "{violations:?}");
     assert_panics(&violations[0], || scenario(FAILING_CHECK).run());
     let unread = || scenario("tests/it/scenario_api/unread-set.toml");
     assert_panics("inconclusive: no read of the set", || unread().run());

@@ -79,8 +79,8 @@ const TLS: [(&str, &str); 1] = [("etcd-tls", "on")];
 fn grpc_1_0_0_abandons_each_endpoint_whose_tls_handshake_times_out() {
     let stuck = deploy_after(&shop("1.7", "grpc-1.0.0", &TLS), &SLOW_RESTARTS);
     let (first, last) = (CLIENT_ABANDONS_ENDPOINT, CLIENT_WITHOUT_ENDPOINTS);
-    assert!(matches!(stuck.times(first)[..], [31..=35]), "{}", stuck.page());
-    assert!(matches!(stuck.times(last)[..], [121..=125, ..]), "{}", stuck.page());
+    std::assert_matches!(stuck.times(first)[..], [31..=35], "{}", stuck.page());
+    std::assert_matches!(stuck.times(last)[..], [121..=125, ..], "{}", stuck.page());
     assert!(!is_healthy(&stuck));
     for system in [shop("1.7", "grpc-1.0.5", &TLS), shop("1.7", "grpc-1.0.0", &[])] {
         let run = deploy_after(&system, &SLOW_RESTARTS);

@@ -242,7 +242,7 @@ fn member_that_cannot_store_its_term_is_not_called_the_leader() {
     let run = etcd_with(("etcd-members = 3", "etcd-members = 1"), 1, &full);
     let page = run.page();
     assert!(page.contains("etcd-1 elects itself but stops before it stores term"), "{page}");
-    assert!(matches!(run.times("etcd.leader")[..], [10..15, 40..45]), "{page}");
+    std::assert_matches!(run.times("etcd.leader")[..], [10..15, 40..45], "{page}");
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub fn command() -> Command {
     let command = programs::with_option(Cli::command()).mut_subcommands(|it| match it.get_name() {
         "test" => it.mut_args(mark_repeatable),
         _ => {
-            let notes = it.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let notes = it.get_after_help().map_or_default(ToString::to_string);
             with_examples(it, &notes)
         }
     });
@@ -123,7 +123,7 @@ const ADVANCED: &str =
 /// Reduces a command's help for `-h` to the first clause about each common option.
 pub fn shorten(command: Command) -> Command {
     let command = command.mut_subcommands(shorten).mut_args(|arg| {
-        let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+        let help = arg.get_help().map_or_default(ToString::to_string);
         let end = [". ", "; ", ", and ", ", such as ", " [default"]
             .iter()
             .filter_map(|it| help.find(it))

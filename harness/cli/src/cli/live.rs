@@ -132,7 +132,7 @@ impl State {
         let (date, time) = (self.calendar.date(self.at), self.calendar.time(self.at));
         let times = self.times.as_ref().filter(|it| it.has_begun(self.at));
         let left = times.map(|it| it.after(self.at) / speed).filter(|left| *left >= 1.0);
-        let left = left.map_or(String::new(), |it| format!(" · about {} left", duration(it)));
+        let left = left.map_or_default(|it| format!(" · about {} left", duration(it)));
         let speed = speedup(speed);
         format!("{name} {date} {time} {dim}· {speed} real time{left}{dim:#}")
     }

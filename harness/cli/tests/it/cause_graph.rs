@@ -62,7 +62,7 @@ fn patch_can_be_a_latent_condition() {
 fn tested_setting_without_a_state_is_latent_and_in_the_story() {
     let (_, found) = explained("latent-setting");
     let latent = found["armed"].as_array().expect("latent conditions");
-    assert!(matches!(&latent[..], [only] if only["on"] == "platform"), "{latent:#?}");
+    std::assert_matches!(&latent[..], [only] if only["on"] == "platform", "{latent:#?}");
     let mut story = found["story"].as_array().expect("sentences").iter();
     let patch = story.find(|it| it["text"].to_string().contains("At 09:00:05 platform patches"));
     assert!(patch.is_some_and(|it| it["basis"] == "tested"), "{:#}", found["story"]);
@@ -76,7 +76,7 @@ fn report_shows_a_patch_as_latent_without_an_explanation() {
     succeed(&["report", &scenario("latent-by-patch"), "-o", &page, "--markdown", &text]);
     let text = std::fs::read_to_string(text).expect("a report");
     let latent = Vec::from_iter(text.lines().filter(|it| it.contains("Latent for")));
-    assert!(matches!(latent[..], [only] if only.contains("(untested): audit-team")), "{text}");
+    std::assert_matches!(latent[..], [only] if only.contains("(untested): audit-team"), "{text}");
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn restarted_leader_waits_for_its_former_lease() {
     let timeline = outcome["timeline"].as_array().expect("a list").iter();
     let leads = timeline.filter(|it| it["kind"] == "leader.acquired");
     let times = Vec::from_iter(leads.filter_map(|it| it["at"].as_f64()).filter(|at| *at > 0.0));
-    assert!(matches!(times[..], [at] if at > 13.0), "{times:?}");
+    std::assert_matches!(times[..], [at] if at > 13.0, "{times:?}");
 }
 
 #[test]

@@ -79,14 +79,14 @@ fn excluded_nodes_get_no_traffic_but_cordoned_ones_can() {
 fn load_balancer_leaves_an_isolated_node_once_it_is_not_ready() {
     let cut = step("+0s", "action = 'partition'\nfrom = 'node-2'\nto = 'all, load-balancer'");
     let last = last_failure(&Shop::with("net-isolated", &cut));
-    assert!(matches!(last, Some(30..=60)), "{last:?}");
+    std::assert_matches!(last, Some(30..=60));
 }
 
 #[test]
 fn users_load_balancer_leaves_a_node_that_it_cannot_reach() {
     let cut = step("+0s", "action = 'partition'\nfrom = 'node-2'\nto = 'users-load-balancer'");
     let last = last_failure(&Shop::with("net-users", &cut));
-    assert!(matches!(last, Some(0..=10)), "{last:?}");
+    std::assert_matches!(last, Some(0..=10));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn webhook_from_a_manifest_blocks_pods_until_it_responds() {
         shop.write("shop.yaml", &format!("{manifest}{configuration}"));
         assert_eq!(warnings(&shop), "");
         let last = last_failure(&shop);
-        assert!(matches!(last, Some(40..=60)), "{install}: {last:?}");
+        std::assert_matches!(last, Some(40..=60), "{install}: {last:?}");
     }
 }
 

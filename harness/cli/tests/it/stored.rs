@@ -167,7 +167,7 @@ fn stored_rows_of_a_range_open_whole_and_give_a_map() {
         }
         let (maps, remarks) = read_maps(&rows, &scenario, "another").expect("a map");
         assert_eq!((maps.len(), maps[0].cells.len()), (1, 2));
-        assert!(matches!(&remarks[..], [one] if one.contains("program build")), "{remarks:?}");
+        std::assert_matches!(&remarks[..], [one] if one.contains("program build"), "{remarks:?}");
     }
 }
 

@@ -36,7 +36,7 @@ use crate::state::report::{Shown, fail, report};
 use crate::state::timeline::{Length, timeline};
 use crate::state::{self, config, world};
 
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_mins(2);
 const LOGS_BEFORE_A_FAULT: usize = 3;
 
 impl Builder {
@@ -98,7 +98,7 @@ impl Builder {
                 transcript.timeline += &format!("\n{line}\n");
                 transcript.artifacts = Some(line);
             }
-            let mut trace = injector().map(|injector| injector.take_trace()).unwrap_or_default();
+            let mut trace = injector().map_or_default(|injector| injector.take_trace());
             trace.observed = transcript.observed.clone();
             // The simulator has to outlive the state.
             state::leave();

@@ -60,7 +60,7 @@ impl Variables {
 
     /// Returns all variables that a manifest or the test gives a host or pod.
     pub fn of(&self, unit: &Unit) -> Vec<(String, String)> {
-        let mut variables = unit.pod.as_ref().map(|pod| pod.variables.clone()).unwrap_or_default();
+        let mut variables = unit.pod.as_ref().map_or_default(|pod| pod.variables.clone());
         for Assignment { owner, name, value } in self.assignments.borrow().iter() {
             if unit.belongs_to(owner) {
                 variables.insert(name.clone(), value.clone());

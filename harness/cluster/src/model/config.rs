@@ -35,7 +35,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             seed: 0,
-            time_limit: Duration::from_secs(600),
+            time_limit: Duration::from_mins(10),
             max_hosts: 16,
             preemption: 0.0,
             shuffles_tasks: true,

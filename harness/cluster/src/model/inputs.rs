@@ -32,7 +32,7 @@ pub(crate) fn is_valid_name(name: &str) -> bool {
 impl Inputs {
     pub fn items(&self) -> impl Iterator<Item = String> {
         let shrunk = self.shrunk.iter().map(|(name, Shrunk { verdicts, checksum })| {
-            let checksum = checksum.map(|it| format!("{it:08x}")).unwrap_or_default();
+            let checksum = checksum.map_or_default(|it| format!("{it:08x}"));
             format!("input {name} {}/{checksum}", to_digits(verdicts))
         });
         self.seed.map(|seed| format!("input seed {seed}")).into_iter().chain(shrunk)

@@ -143,7 +143,7 @@ impl Tally {
         let mut rarest = Vec::from_iter(&self.conditions);
         rarest.sort_by_key(|(_, runs)| **runs);
         let counts = list(rarest.iter().map(|(name, runs)| format!("{name}: {runs}")).collect());
-        text + &counts.map(|counts| format!("\n  runs that met {counts}")).unwrap_or_default()
+        text + &counts.map_or_default(|counts| format!("\n  runs that met {counts}"))
     }
 }
 

@@ -41,8 +41,7 @@ pub(crate) fn stall_handler(seed: u64, limit: Duration, replay: String) -> Stall
             ));
             fork::exit(INCONCLUSIVE);
         } else if stall.cpu >= limit || stall.idle >= limit.saturating_mul(BLOCKED_FACTOR) {
-            let place =
-                stall.find_call().map(|call| format!(" It is in {call}.")).unwrap_or_default();
+            let place = stall.find_call().map_or_default(|call| format!(" It is in {call}."));
             print_uncaptured(&format!(
                 "{who} did not yield within the `cpu_limit` of {limit:?}.{place} {CAUSES}"
             ));

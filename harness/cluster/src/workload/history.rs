@@ -26,7 +26,7 @@ use crate::state::world;
 /// A client waits this long after an error. Otherwise a short outage would use up all its operations.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
 /// How long [`History::read`] tries.
-const READ_LIMIT: Duration = Duration::from_secs(300);
+const READ_LIMIT: Duration = Duration::from_mins(5);
 /// A message names this many lost or duplicated items.
 const ITEMS_SHOWN: usize = 10;
 

@@ -31,7 +31,7 @@ pub(crate) fn draw<S: Strategy>(name: &str, strategy: S) -> S::Value {
     let is_taken = observer().update(|run| run.inputs.iter().any(|input| input.name == name));
     assert!(!is_taken, "the test draws the input {name:?} twice; give each input its own name");
 
-    let inputs = config().schedule.as_ref().map(|it| it.inputs.clone()).unwrap_or_default();
+    let inputs = config().schedule.as_ref().map_or_default(|it| it.inputs.clone());
     let rng = &mut Rng::from_key(derive(inputs.seed.unwrap_or(world().seed()), name));
     let seed = [(); 4].map(|()| rng.bits().to_le_bytes()).concat();
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed);

@@ -29,10 +29,7 @@ fn pod_gets_its_variables_volumes_account_and_service() {
         let client = kube::Client::try_default().await?;
         kube::Api::<ConfigMap>::default_namespaced(client.clone()).get("settings").await?;
         let denied = kube::Api::<Secret>::default_namespaced(client).get("any").await;
-        assert!(
-            matches!(&denied, Err(kube::Error::Api(status)) if status.code == 403),
-            "{denied:?}"
-        );
+        std::assert_matches!(&denied, Err(kube::Error::Api(status)) if status.code == 403);
         assert_eq!(
             lookup_host("front:0").await?.next().unwrap().ip().to_string(),
             var("FRONT_SERVICE_HOST")?

@@ -217,7 +217,7 @@ fn items_must_be_stored_once_if_acknowledged_and_at_most_once_if_unknown() {
             let history = sim.workload(2, "abufa-".chars(), call).await;
             history.check_exactly_once(found.chars(), |item| Some(*item).filter(|it| *it != '-'))
         });
-        let message = result.err().map(|failure| failure.message).unwrap_or_default();
+        let message = result.err().map_or_default(|failure| failure.message);
         assert!(
             message.contains(expected) && message.is_empty() == expected.is_empty(),
             "{message}"

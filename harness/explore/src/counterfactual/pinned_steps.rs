@@ -135,7 +135,7 @@ mod tests {
         let (scenario, row) = run(&source, set, "remove-silent", taken);
         let pinned = pin_steps(&scenario, &row, &row.key.settings, None)?;
         let level = |factor: &str| {
-            let at = pinned.start_override(factor).map_or(String::new(), |time| format!("@{time}"));
+            let at = pinned.start_override(factor).map_or_default(|time| format!("@{time}"));
             format!("{}{at}", pinned.level(factor))
         };
         Some((level("remove-silent"), level("replace-silent")))

@@ -44,7 +44,7 @@ pub fn describe_action(action: &Action) -> String {
 pub(crate) fn describe_step(scenario: &Scenario, act: &Act, step: &Step) -> String {
     let at = scenario.calendar.offset_of(act.starts.plus(step.at));
     let (time, action) = (scenario.calendar.time_and_day(at), describe_action(&step.action));
-    let factor = step.factor.as_ref().map_or(String::new(), |name| format!(" (part of {name})"));
+    let factor = step.factor.as_ref().map_or_default(|name| format!(" (part of {name})"));
     match &step.rule {
         Some(rule) => {
             format!("the assumed rule {}: when {}, {action}{factor}", step.actor, rule.describe())

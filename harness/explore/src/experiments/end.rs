@@ -38,7 +38,7 @@ fn expiry(on: &Experiments, step: &TestedStep) -> Option<f64> {
         Action::Change(ChangeAction::Surge { duration, .. }) => *duration,
         _ => return None,
     };
-    let repeats = planned.repeat.map(|it| it.every * (it.times - 1)).unwrap_or_default();
+    let repeats = planned.repeat.map_or_default(|it| it.every * (it.times - 1));
     Some(step.at + (repeats + lasts).as_secs_f64())
 }
 
@@ -126,8 +126,7 @@ impl Tail<'_> {
             if failure.outage.is_some_and(|it| it.has_ended) { "about " } else { "at least " };
         let (name, trigger, length) = (failure.name, &self.trigger.name, describe_duration(length));
         let undoing = rolled_back(on, self.trigger)
-            .map(|at| format!(", whose rollback completes at {},", on.time(at)))
-            .unwrap_or_default();
+            .map_or_default(|at| format!(", whose rollback completes at {},", on.time(at)));
         let resumed = failure.outage.and_then(|it| it.resumed);
         let has_break = resumed.is_some_and(|at| at as f64 > self.window.start);
         let pause = if has_break { ", with a break" } else { "" };

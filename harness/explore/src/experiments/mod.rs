@@ -123,7 +123,7 @@ fn attribution(on: &Experiments, findings: &mut Findings) -> Result<Attribution,
         let tail = end::tail(on, failure);
         let window = tail.as_ref().map_or(&failure.window, |tail| &tail.window);
         let feedback = loops::find(on, failure, window)?;
-        let mut needed = feedback.as_ref().map(|it| it.states.clone()).unwrap_or_default();
+        let mut needed = feedback.as_ref().map_or_default(|it| it.states.clone());
         if let Some(tail) = &tail {
             needed.extend(tail.add(on, failure, feedback.as_ref(), findings));
         }

@@ -18,7 +18,7 @@ use harness_scenario::outcome::StepOutcome;
 use harness_scenario::{End, describe_duration};
 
 /// A minute to recover, and the minute that is judged.
-const QUIET_MIN: Duration = Duration::from_secs(120);
+const QUIET_MIN: Duration = Duration::from_mins(2);
 /// The part of the main act that must remain for triggers.
 const TRIGGER_TIME_MIN: Duration = Duration::from_secs(60);
 /// How often a generator draws to get a trigger that ends in time.

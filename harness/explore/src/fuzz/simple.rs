@@ -162,7 +162,7 @@ fn declared_targets(
 ) -> Vec<ResolvedTarget> {
     let machines = |target: &Target| campaign::machines(scenario, settings, target);
     let mut action = Action::Fault(fault.clone());
-    let allowed = action.targets_mut().pop().map(|on| machines(on)).unwrap_or_default();
+    let allowed = action.targets_mut().pop().map_or_default(|on| machines(on));
     let is_allowed = |target: &ResolvedTarget| {
         let mut roles = scenario.commands.roles.iter();
         let candidates = match roles.find(|it| *target == ResolvedTarget::Named(it.name.clone())) {

@@ -360,7 +360,7 @@ fn normalize(steps: &mut Steps, subject: &Subject, timing: Timing) {
             }
             Action::Fault(FaultAction::SlowLink(_, _, by, _)) => *by = Duration::from_millis(200),
             Action::Fault(FaultAction::SlowDisk(_, by, _)) => *by = Duration::from_millis(500),
-            Action::Fault(FaultAction::ClockSkew(_, by, _)) => *by = Duration::from_secs(300),
+            Action::Fault(FaultAction::ClockSkew(_, by, _)) => *by = Duration::from_mins(5),
             Action::Fault(FaultAction::PacketLoss(_, _, rate, _)) => {
                 *rate = LossRate::of_percent(30.0).expect("a valid rate");
             }

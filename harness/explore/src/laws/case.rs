@@ -94,7 +94,7 @@ impl Case {
 
     /// Removes the factors of steps that are gone, the settings of what is not declared, and empty arrays.
     fn remove_unused(&mut self) {
-        let steps = self.file.get("step").map(Value::to_string).unwrap_or_default();
+        let steps = self.file.get("step").map_or_default(Value::to_string);
         let is_used = |name: &str| !name.starts_with(STEP_FACTOR) || steps.contains(name);
         array(&mut self.file, "factor")
             .retain(|factor| factor["name"].as_str().is_some_and(is_used));

@@ -200,7 +200,7 @@ impl Planted<'_> {
     /// Checks that all views agree and follow the lines, and that none has a step whose removal changes nothing.
     fn check_views(&self, found: Option<&Explanation>, lines: &[Line]) -> Result<(), String> {
         let scenario = self.runs.scenario();
-        let refuted = found.map(|it| it.refuted_steps(scenario, self.run)).unwrap_or_default();
+        let refuted = found.map_or_default(|it| it.refuted_steps(scenario, self.run));
         if let Some(line) = lines.iter().find(|it| it.step.is_some_and(|n| refuted.contains(&n))) {
             return Err(format!("the story links a refuted step: {}", line.text));
         }

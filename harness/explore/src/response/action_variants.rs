@@ -57,7 +57,7 @@ pub fn action_variants(
         }
         // The restarts follow each other without a configured pace.
         Action::RestartApiservers => {
-            let mesh = Action::RestartMesh { within: Duration::from_secs(300) };
+            let mesh = Action::RestartMesh { within: Duration::from_mins(5) };
             let etcd = "the etcd members instead of the apiservers";
             vec![
                 variant(WrongTarget, "the mesh instead of the apiservers", mesh),

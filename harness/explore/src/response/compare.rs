@@ -231,7 +231,7 @@ fn policy_result(
     }
     let times = times(rows);
     let recovery = Curve::of(&times);
-    let journeys = rows.first().map_or(Vec::new(), |row| {
+    let journeys = rows.first().map_or_default(|row| {
         let sums = (0..row.impact.len()).map(|n| {
             let requests: u64 = rows.iter().map(|row| row.impact[n].requests).sum();
             let failed: u64 = rows.iter().map(|row| row.impact[n].failed).sum();
@@ -258,7 +258,7 @@ fn policy_result(
         pairs,
         log_rank: log_rank(&times, &self::times(first)),
         recovery_p: None,
-        replay: rows.first().map_or(String::new(), |row| row.replay.clone()),
+        replay: rows.first().map_or_default(|row| row.replay.clone()),
     }
 }
 

@@ -81,7 +81,7 @@ pub fn evaluate_variants<'m>(
         let (rows, replay) = match &variant.changed {
             None => {
                 let rows = runs.execute(&describe(&variant), &queries(&variant.settings))?;
-                let replay = rows.first().map_or(String::new(), |row| row.replay.clone());
+                let replay = rows.first().map_or_default(|row| row.replay.clone());
                 (rows, replay)
             }
             Some((source, changed)) => {

@@ -247,7 +247,7 @@ fn with_steps_taken(scenario: &Scenario, base: &Settings, factor: &str) -> Optio
     if level != "off" && known.levels.iter().any(|known| known == level) {
         return Some(base.clone());
     }
-    let time = base.start_override(factor).map_or(String::new(), |time| format!("@{time}"));
+    let time = base.start_override(factor).map_or_default(|time| format!("@{time}"));
     ["reactive", "forced"].into_iter().find_map(|level| {
         let mut settings = base.clone();
         settings.set(scenario, &format!("{factor}={level}{time}")).ok().map(|()| settings)

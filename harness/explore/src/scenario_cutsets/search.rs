@@ -259,7 +259,7 @@ fn report(
         replication: Replication::of(&fresh, Verdict::Fail, &plan.test),
         unproven: space.conditions(cut.unproven),
         since: failing.and_then(|row| row.start_of(plan.target)),
-        replay: failing.map_or(String::new(), |row| row.replay.clone()),
+        replay: failing.map_or_default(|row| row.replay.clone()),
         seeds,
         swaps,
         windows,

@@ -52,7 +52,7 @@ pub(super) fn tell(parts: &[Part]) -> Option<Sentence> {
             (all, fewer) => format!(
                 "{subject} does not happen {}{}",
                 words::either(all),
-                fewer.map(|it| format!("; {it}")).unwrap_or_default()
+                fewer.map_or_default(|it| format!("; {it}"))
             ),
         }
     };

@@ -100,9 +100,9 @@ pub(super) fn change(scenario: &Scenario, run: &RunSummary, change: &ButFor) -> 
         |step: &&StepOutcome| planned(scenario, step).is_some_and(|it| it.is_switched_by(factor));
     let mut steps = run.steps.iter().filter(is_own).filter(|step| step.taken || to != "off");
     if let Some(step) = steps.next() {
-        let table = step.action_in(scenario).map(|action| action.to_table()).unwrap_or_default();
+        let table = step.action_in(scenario).map_or_default(|action| action.to_table());
         let service = table.get("service").and_then(toml::Value::as_str);
-        let service = service.map_or(String::new(), |name| format!(" for {name}"));
+        let service = service.map_or_default(|name| format!(" for {name}"));
         let with = if to == "off" { "without" } else { "with" };
         let more = if steps.next().is_some() { " and its related steps" } else { "" };
         if is_rule(scenario, step) {

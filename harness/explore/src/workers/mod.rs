@@ -105,7 +105,7 @@ impl Workers {
     ) -> Result<T, Failure> {
         let name = format!(
             "`{}{} {subcommand}`",
-            self.launcher.as_ref().map_or(String::new(), |launcher| format!("{launcher} ")),
+            self.launcher.as_ref().map_or_default(|launcher| format!("{launcher} ")),
             self.program.display()
         );
         let lost = |error: std::io::Error| Failure::Lost(format!("{name}: {error}"));
@@ -129,7 +129,7 @@ impl Workers {
         answer.map_err(|why| {
             let messages = messages.recv_timeout(self.timeout).unwrap_or_default();
             let messages = String::from_utf8_lossy(&messages).trim().to_owned();
-            let text = messages.strip_prefix("error: ").unwrap_or(&messages).to_owned();
+            let text = messages.trim_prefix("error: ").to_owned();
             match status.code() {
                 Some(REJECTED) if row == CANNOT_RUN_ROW.as_bytes() => Failure::CannotRun(text),
                 Some(REJECTED) => Failure::Rejected(text),

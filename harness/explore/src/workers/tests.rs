@@ -34,7 +34,7 @@ impl FakeWorker {
     }
 }
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 #[test]
 fn killed_worker_and_incomplete_row_are_replaced() {

@@ -67,8 +67,8 @@ proptest! {
 fn long_correct_history_passes_unless_the_budget_is_tiny() {
     let plan = Plan { calls: 1000, clients: 3, kinds: &KINDS[1..4], amounts: 100, unknown: 0.1 };
     let calls = history(plan, 0);
-    assert!(matches!(check(&calls, &0, &step, BUDGET), Verdict::Linearizable));
-    assert!(matches!(check(&calls, &0, &step, 100), Verdict::Unknown));
+    std::assert_matches!(check(&calls, &0, &step, BUDGET), Verdict::Linearizable);
+    std::assert_matches!(check(&calls, &0, &step, 100), Verdict::Unknown);
 }
 
 #[test]

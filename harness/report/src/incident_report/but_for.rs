@@ -78,7 +78,7 @@ pub fn explained(report: &Report) -> Option<Explained> {
     let order = found.order.iter().map(|swap| {
         let (first, second) = (&swap.second, &swap.first);
         let conclusion = Some(swap.conclusion()).filter(|text| !text.is_empty());
-        let conclusion = conclusion.map_or(String::new(), |text| format!("; {text}"));
+        let conclusion = conclusion.map_or_default(|text| format!("; {text}"));
         format!("{first} before {second}: {}{conclusion}", swap.severity.name())
     });
     Some(Explained {

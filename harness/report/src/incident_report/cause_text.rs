@@ -110,7 +110,7 @@ fn of_search(search: &CutSetSearchReport, target: Severity) -> String {
                 false => format!("{least} to {}", count(most)),
             };
             let weakest = cuts.iter().map(|cut| cut.fresh).min_by(|a, b| a.low.total_cmp(&b.low));
-            let weakest = weakest.map_or(String::new(), |share| share.to_string());
+            let weakest = weakest.map_or_default(|share| share.to_string());
             format!(
                 "{} minimal cut sets of {sizes} lead to {target}, the least certain one for \
                  {weakest} of new seeds.",

@@ -172,7 +172,7 @@ impl Quotient<'_> {
             (None, _) => ", inferred".to_owned(),
         };
         let label = self.label(set);
-        let name = label.as_ref().map_or(String::new(), |label| format!("{label}: "));
+        let name = label.as_ref().map_or_default(|label| format!("{label}: "));
         let text = format!("{name}{}: {what}{how}", self.describe(set));
         Node { x, y, class, judged: finding.is_some(), label, text }
     }

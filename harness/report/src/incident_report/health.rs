@@ -241,7 +241,7 @@ fn rows(report: &Report, impact: &Impact) -> Vec<Row> {
         let known = report.scenario.workload.journeys.iter().find(|known| known.name == one.name);
         Row {
             name: one.name.clone(),
-            doc: known.map_or(String::new(), |known| known.doc.clone()),
+            doc: known.map_or_default(|known| known.doc.clone()),
             success: percent(one.success),
             objective: percent(one.objective),
             depth: percent(one.depth),

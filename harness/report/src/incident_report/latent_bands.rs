@@ -55,7 +55,7 @@ pub fn bands(report: &Report, axis: &Axis) -> Vec<Band> {
         let start = format!("{}{}: {}", one.on, one.caveat(), one.what);
         let noticed = one.noticed.as_ref();
         let noticed =
-            noticed.map_or(String::new(), |(at, text)| format!("; noticed {}: {text}", when(*at)));
+            noticed.map_or_default(|(at, text)| format!("; noticed {}: {text}", when(*at)));
         let unrevealed = if one.revealed.is_none() { noticed.as_str() } else { "" };
         let age = duration(until - one.since);
         let text = format!("latent from {} for {age}: {start}{unrevealed}", when(one.since));

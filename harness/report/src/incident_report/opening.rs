@@ -105,7 +105,7 @@ pub fn opening(report: &Report) -> Opening {
         ticks: axis.ticks(scenario),
         markers,
         links,
-        changes: found.map(storyline::changes).unwrap_or_default(),
+        changes: found.map_or_default(storyline::changes),
         undecided: found.and_then(storyline::undecided),
         curves,
     }

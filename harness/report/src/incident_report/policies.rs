@@ -102,7 +102,7 @@ pub fn policy_panels(report: &Report) -> Option<PolicyPanels> {
             base,
             curve,
             band,
-            reference: first.map_or(String::new(), |f| steps(&f.recovery, f.watched).0),
+            reference: first.map_or_default(|f| steps(&f.recovery, f.watched).0),
             lost: format!(
                 "{} ({} to {})",
                 duration(one.lost_seconds),

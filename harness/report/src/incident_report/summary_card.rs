@@ -153,7 +153,7 @@ fn figures(report: &Report, impact: &Impact) -> Vec<(String, String)> {
         add(name, thousands(errors as u64));
     }
     for one in impact.journeys.iter().filter(|one| one.critical) {
-        let budget = one.budget.map_or(String::new(), |budget| {
+        let budget = one.budget.map_or_default(|budget| {
             format!(", {:.1} % of the 30-day error budget", budget * 100.0)
         });
         add(&one.name, format!("{:.1} % succeeded{budget}", one.success * 100.0));

@@ -29,7 +29,7 @@ pub fn comparison(found: &PolicyComparison) -> String {
             one.describe_escalation().filter(|_| compared).unwrap_or_else(|| "-".to_owned());
         let differs = if compared { p_value(one.lost_p) } else { String::new() };
         losses.row([duration(one.lost_seconds), ratio, differs, one.policy.name.clone()]);
-        let p = one.recovery_p.filter(|_| compared).map_or(String::new(), p_value);
+        let p = one.recovery_p.filter(|_| compared).map_or_default(p_value);
         outages.row([
             one.total.to_string(),
             one.describe_median(duration),

@@ -121,7 +121,7 @@ fn sets(page: &mut String, scenario: &Scenario, letter: char, search: &CutSetSea
     for one in &search.safe {
         let share = one.seen.map_or("inferred".to_owned(), |share| share.to_string());
         let without_event =
-            one.describe_missing_event().map_or(String::new(), |text| format!(" ({text})"));
+            one.describe_missing_event().map_or_default(|text| format!(" ({text})"));
         let changes = Some(search.describe_changes(&one.without)).filter(|text| !text.is_empty());
         safe.row([share, changes.unwrap_or_else(|| "none".to_owned()) + &without_event]);
     }

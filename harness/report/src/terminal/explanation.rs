@@ -55,7 +55,7 @@ fn clock(scenario: &Scenario, at: f64) -> String {
     let calendar = &scenario.calendar;
     let zero = calendar.date(0.0);
     let date = Some(calendar.date(at)).filter(|date| *date != zero);
-    let day = date.map_or(String::new(), |_| format!("{} ", calendar.day(at)));
+    let day = date.map_or_default(|_| format!("{} ", calendar.day(at)));
     format!("{day}{}", calendar.time(at))
 }
 
@@ -223,8 +223,7 @@ pub(super) fn necessity(page: &mut String, found: &Explanation) {
     paragraph(page, "  ", 2, &format!("seeds {}: {chosen}", listed.join(", ")));
     let mut table = Table::new(&["factor", "level", "necessity", "sufficiency", "rare event"]);
     for one in &found.necessity {
-        let rare =
-            one.seeds_with_event.map_or(String::new(), |n| format!("{n} of {}", one.pairs.seeds()));
+        let rare = one.seeds_with_event.map_or_default(|n| format!("{n} of {}", one.pairs.seeds()));
         let (necessary, sufficient) = (one.necessity.to_string(), one.sufficiency.to_string());
         table.row([one.factor.clone(), one.to.clone(), necessary, sufficient, rare]);
     }

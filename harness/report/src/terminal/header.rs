@@ -38,7 +38,7 @@ pub(super) fn inputs(scenario: &Scenario, outcome: &Outcome) -> Vec<(&'static st
     let set: Vec<String> = overrides
         .map(|(name, setting)| {
             let default = defaults.iter().find(|(known, _)| *known == name);
-            let default = default.map_or(String::new(), |(_, to)| format!(" (default {to})"));
+            let default = default.map_or_default(|(_, to)| format!(" (default {to})"));
             format!("{name}={setting}{default}")
         })
         .collect();

@@ -117,7 +117,7 @@ impl Allowed {
 impl fmt::Display for Allowed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let one_of = if self.words.is_empty() { "" } else { "one of " };
-        let examples = self.examples.map(|it| format!(", such as {it}")).unwrap_or_default();
+        let examples = self.examples.map_or_default(|it| format!(", such as {it}"));
         let none = if self.is_optional { ", or \"none\"" } else { "" };
         write!(f, "{one_of}{}{examples}{none}", self.range)
     }
@@ -131,8 +131,8 @@ pub(super) const ZERO: Duration = Duration::ZERO;
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
-pub(super) const HOUR: Duration = Duration::from_secs(3600);
-pub(super) const DAY: Duration = Duration::from_secs(86_400);
+pub(super) const HOUR: Duration = Duration::from_hours(1);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 
 pub(super) fn optional<T>(parse: impl Fn(&str) -> Parsed<T>) -> impl Fn(&str) -> Parsed<Option<T>> {
     move |text| match text {
@@ -224,7 +224,7 @@ pub(super) fn size(text: &str) -> Parsed<u64> {
         let (number, unit) =
             quantity(text).filter(|(number, unit)| !unit.is_empty() || *number == 0.0)?;
         let unit = unit.to_lowercase();
-        let prefix = unit.strip_suffix('b').unwrap_or(&unit);
+        let prefix = unit.trim_suffix('b');
         let power = |prefixes: [&str; 5]| prefixes.iter().position(|known| *known == prefix);
         let binary = power(["", "ki", "mi", "gi", "ti"]).map(|n| 1024_u64.pow(n as u32));
         let decimal = power(["", "k", "m", "g", "t"]).map(|n| 1000_u64.pow(n as u32));

@@ -38,7 +38,7 @@ pub struct Platform {
 impl Platform {
     /// Returns the profile of a service.
     pub fn profile(&self, service: &str) -> Profile {
-        self.services.get(service).map(Profile::of).unwrap_or_default()
+        self.services.get(service).map_or_default(Profile::of)
     }
 
     /// Returns the services with a role other than `app`.

@@ -19,9 +19,9 @@ use crate::{
     known_names, parse_duration, placeholder,
 };
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 /// The default of `max-duration`.
-const DURATION_MAX: Duration = Duration::from_secs(3600);
+const DURATION_MAX: Duration = Duration::from_hours(1);
 
 /// Returns the acts of a file with their steps.
 pub(super) fn resolve(

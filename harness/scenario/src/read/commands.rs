@@ -17,7 +17,7 @@ use crate::{SystemKind, known_names, tables};
 
 /// The most machines, and the most clients with a command. Each is a real process.
 const PROCESSES_MAX: u32 = 50;
-const CHECK_TIME: Duration = Duration::from_secs(300);
+const CHECK_TIME: Duration = Duration::from_mins(5);
 const DEFAULT_ZONE: &str = "a";
 /// The value of `entry` and of `kind` that `command` implies.
 pub(super) const COMMAND: &str = "command";
@@ -334,7 +334,7 @@ pub(super) fn shell_text(text: &Spanned<String>) -> Result<String, Problem> {
 }
 
 fn points(patterns: &Patterns, pauses: &Option<Spanned<f64>>) -> Result<Points, Problem> {
-    let patterns = patterns.as_ref().map(|it| it.get_ref().clone()).unwrap_or_default();
+    let patterns = patterns.as_ref().map_or_default(|it| it.get_ref().clone());
     match pauses {
         Some(pauses) if patterns.is_empty() => {
             Err(problem(pauses.span(), "`pauses` needs `points`"))

@@ -161,9 +161,7 @@ mod tests {
         let commands =
             Scenario::parse("mine", "mine.toml", FILE).expect("a valid scenario").commands;
         assert!(["Is-Leader", "Leave", "Join", "Stop"].iter().all(|it| commands.mentions(it)));
-        assert!(
-            matches!(&commands.faults[1].action, FaultAction::FlipBit(_, it) if it == "Log/*.wal")
-        );
+        std::assert_matches!(&commands.faults[1].action, FaultAction::FlipBit(_, it) if it == "Log/*.wal");
     }
 
     #[test]

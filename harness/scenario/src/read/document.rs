@@ -180,7 +180,7 @@ pub fn read_toml<T: DeserializeOwned>(
     let read = Document::parse_as(text, format, free_text).and_then(|document| document.read());
     read.map_err(|Problem { span, message, help }| {
         let line = text.bytes().take(span.start).filter(|byte| *byte == b'\n').count() + 1;
-        let help = help.map_or(String::new(), |help| format!("; {help}"));
+        let help = help.map_or_default(|help| format!("; {help}"));
         crate::escape::terminal(&format!("line {line}: {message}{help}"))
     })
 }

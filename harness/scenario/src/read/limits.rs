@@ -9,7 +9,7 @@ use crate::{End, Scenario};
 
 /// Named and deployed services, and those that the number `services` adds.
 pub(super) const SERVICES_MAX: usize = 10_000;
-pub(super) const PATIENCE_MAX: Duration = Duration::from_secs(3600);
+pub(super) const PATIENCE_MAX: Duration = Duration::from_hours(1);
 const STEPS_MAX: usize = 10_000;
 /// The steps of a run with their repetitions.
 const REPETITIONS_MAX: f64 = 100_000.0;

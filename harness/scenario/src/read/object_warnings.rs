@@ -97,7 +97,7 @@ pub(super) fn of_steps(file: &File, scenario: &Scenario) -> Vec<(Range<usize>, S
         let known =
             objects.iter().filter(|it| it["kind"] == kind).map(|it| text(it, "/metadata/name"));
         let nearest = suggest::nearest(name, &Vec::from_iter(known));
-        let help = nearest.map_or(String::new(), |it| format!("; did you mean `{it}`?"));
+        let help = nearest.map_or_default(|it| format!("; did you mean `{it}`?"));
         Some((
             written.span(),
             format!("`object` selects nothing: no manifest has the {kind} `{name}`{help}"),

@@ -83,7 +83,7 @@ fn split(url: &str) -> Result<Url, &'static str> {
     if port.is_none() && host.as_str() != host.host() {
         return Err(PORT);
     }
-    let query = uri.query().map(|it| format!("?{it}")).unwrap_or_default();
+    let query = uri.query().map_or_default(|it| format!("?{it}"));
     Ok(Url { host: host.to_string(), port, path: format!("{}{query}", uri.path()) })
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn parse(calendar: &Calendar, act: &Act, time: &str) -> Option<Durati
     }
     let on = |day| calendar.moment(time, day).ok().filter(|wall| *wall >= act.starts);
     let after_midnight = || {
-        let wall = on(act.starts.plus(Duration::from_secs(86_400)));
+        let wall = on(act.starts.plus(Duration::from_hours(24)));
         wall.filter(|wall| wall.since(act.starts) <= act.lasts_at_most())
     };
     on(act.starts).or_else(after_midnight).map(|wall| wall.since(act.starts))

@@ -110,7 +110,7 @@ fn byte_order_mark_and_windows_line_ends_change_nothing() {
 fn clock_time_after_midnight_is_on_the_second_day_of_its_act() {
     let night = PROBE.replace("14T09:00", "14T23:55").replace("14T09:10", "15T00:10");
     let scenario = parse(&night.replace("at = \"09:05:00\"", "at = \"0:05\"")).expect("a night");
-    assert_eq!(scenario.acts[0].steps[0].at, Duration::from_secs(600));
+    assert_eq!(scenario.acts[0].steps[0].at, Duration::from_mins(10));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The longest duration.
-const DURATION_MAX: Duration = Duration::from_secs(30 * 86_400);
+const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
 const SECOND: u128 = 1_000_000_000;
 
 /// The units in nanoseconds, each with its names.
@@ -49,8 +49,8 @@ fn sum(mut rest: &str) -> Option<u128> {
         if end == after.len() {
             return Some(total);
         }
-        let next = after[end..].strip_prefix(',').unwrap_or(&after[end..]).trim_start();
-        rest = next.strip_prefix("and ").unwrap_or(next);
+        let next = after[end..].trim_prefix(',').trim_start();
+        rest = next.trim_prefix("and ");
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
         }
         assert_eq!(parse_duration("0.1 ms"), Some(Duration::from_micros(100)));
         assert_eq!(parse_duration(".5s"), Some(Duration::from_millis(500)));
-        assert_eq!(parse_duration("1.5 days"), Some(Duration::from_secs(36 * 3600)));
+        assert_eq!(parse_duration("1.5 days"), Some(Duration::from_hours(36)));
         assert_eq!(parse_duration("30 days"), Some(DURATION_MAX));
     }
 

@@ -27,7 +27,7 @@ use crate::thread::{entropy, library_seeds, watchdog};
 
 /// The longest run in virtual time. If no timer is due, time jumps here at once: a director that
 /// waits for an event that never occurs gets a panic instead of a hang.
-const HORIZON: Duration = Duration::from_secs(365 * 24 * 3600);
+const HORIZON: Duration = Duration::from_hours(365 * 24);
 
 /// The result of a run.
 #[derive(Clone, Debug)]

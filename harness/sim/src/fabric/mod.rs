@@ -350,7 +350,7 @@ impl Fabric {
             // A flow without recent packets needs no ordering. If it sends again, its jitter stream
             // starts from the beginning, which is harmless.
             self.flows.retain(|key, flow| {
-                let is_recent = flow.last_arrival + Duration::from_secs(600) > now;
+                let is_recent = flow.last_arrival + Duration::from_mins(10) > now;
                 flow.waiting.is_some() || (is_recent && !finished.contains(key))
             });
             self.sweep_at = (self.flows.len() * 2).max(1024);

@@ -17,7 +17,7 @@ pub(crate) const SYN_RTO: Duration = Duration::from_secs(1);
 const SYN_RETRIES: u32 = 6;
 pub(crate) const DATA_RTO: Duration = Duration::from_millis(200);
 const DATA_RETRIES: u32 = 15;
-const RTO_MAX: Duration = Duration::from_secs(120);
+const RTO_MAX: Duration = Duration::from_mins(2);
 
 /// Returns the timeout of a connection with unacknowledged data.
 pub(crate) fn data_give_up() -> Duration {

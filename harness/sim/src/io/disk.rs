@@ -39,7 +39,7 @@ impl SimDisk {
     }
 
     fn path(&self, path: &Path) -> PathBuf {
-        self.root.join(path.strip_prefix("/").unwrap_or(path))
+        self.root.join(path.trim_prefix("/"))
     }
 
     /// Calls `f` with the names that a rename or a removal has freed, but not yet durably.

@@ -43,7 +43,7 @@ pub(crate) fn find_caller(backtrace: &str) -> (String, String) {
     {
         let is_end = is_own(&frame);
         let (function, place) = frame;
-        let place = place.map(|place| place.to_string_lossy().into_owned()).unwrap_or_default();
+        let place = place.map_or_default(|place| place.to_string_lossy().into_owned());
         // Tasks of libraries are called by tokio.
         if is_end || function.contains("runtime::task::") || place.contains("/src/runtime/task/") {
             break;
@@ -74,5 +74,5 @@ fn describe_line(place: &str, folder: &Path) -> String {
     let index = line.parse::<usize>().unwrap_or(1).saturating_sub(1);
     let code = text.lines().nth(index).unwrap_or_default().trim();
     let file = Path::new(file);
-    format!("`{code}` ({}:{line})", file.strip_prefix(folder).unwrap_or(file).display())
+    format!("`{code}` ({}:{line})", file.trim_prefix(folder).display())
 }

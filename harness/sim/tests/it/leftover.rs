@@ -176,7 +176,7 @@ fn supervise_echo(world: World) -> tokio::sync::watch::Receiver<Process> {
         loop {
             let process = sender.borrow().clone();
             let exit = process.exited().await;
-            assert!(matches!(exit, Exit::Killed | Exit::PowerLost), "{exit:?}");
+            std::assert_matches!(exit, Exit::Killed | Exit::PowerLost);
             sleep(seconds(1)).await;
             sender.send_replace(world.start("b", "echo", echo));
         }

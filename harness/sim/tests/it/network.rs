@@ -64,13 +64,13 @@ fn stream_is_complete_after_a_partition_of_100_ms() {
 
 #[test]
 fn stream_is_complete_after_a_partition_of_10_minutes() {
-    let (numbers, ended) = stream_during_partition(Duration::from_secs(600));
+    let (numbers, ended) = stream_during_partition(Duration::from_mins(10));
     assert_eq!((numbers, ended), ((0..200).collect(), None));
 }
 
 #[test]
 fn connection_with_data_in_flight_times_out_in_a_20_minute_partition() {
-    let (numbers, ended) = stream_during_partition(Duration::from_secs(1200));
+    let (numbers, ended) = stream_during_partition(Duration::from_mins(20));
     assert_eq!(ended, Some(ErrorKind::TimedOut));
     assert!(numbers.len() < 200, "{} numbers arrived", numbers.len());
     assert!(numbers.iter().copied().eq(0..numbers.len() as u32), "the numbers are in order");
@@ -79,10 +79,10 @@ fn connection_with_data_in_flight_times_out_in_a_20_minute_partition() {
 #[test]
 fn idle_connection_survives_a_partition_of_20_minutes() {
     run(machines(1, &["a", "b"]), |world| async move {
-        let probe = start_pinger(world, Duration::from_secs(1500));
+        let probe = start_pinger(world, Duration::from_mins(25));
         sleep(Duration::from_secs(60)).await;
         let partition = world.partition(side("a"), side("b"));
-        sleep(Duration::from_secs(1200)).await;
+        sleep(Duration::from_mins(20)).await;
         world.end(partition);
         assert_eq!(probe.exited().await, Exit::Returned(Ok(())));
         assert_eq!(world.faults()[0].effects, 0, "the partition had no effect");
@@ -180,7 +180,7 @@ fn lost_refusal_is_repeated_for_the_next_syn() {
     // SYNs leave at 1, 2, 4, 8 s.
     let refused = connect_without_responses_until(Duration::from_secs(5), |_| async {});
     assert_eq!(refused, (Some(ErrorKind::ConnectionRefused), 8));
-    let never = connect_without_responses_until(Duration::from_secs(300), |_| async {});
+    let never = connect_without_responses_until(Duration::from_mins(5), |_| async {});
     assert_eq!(never, (Some(ErrorKind::TimedOut), 1 + 127));
 }
 
@@ -193,7 +193,7 @@ fn next_syn_is_refused_if_the_server_died_before_its_response_arrived() {
     };
     let healed = connect_without_responses_until(Duration::from_secs(5), killed);
     assert_eq!(healed, (Some(ErrorKind::ConnectionRefused), 8));
-    let never = connect_without_responses_until(Duration::from_secs(300), killed);
+    let never = connect_without_responses_until(Duration::from_mins(5), killed);
     assert_eq!(never, (Some(ErrorKind::TimedOut), 1 + 127));
 }
 
@@ -430,7 +430,7 @@ proptest! {
                 }
                 world.resume(&sink);
             }
-            let received = tokio::time::timeout(Duration::from_secs(900), receive).await;
+            let received = tokio::time::timeout(Duration::from_mins(15), receive).await;
             received.expect("no timeout").expect("the sink completed") == sent
         });
         prop_assert!(report.result);

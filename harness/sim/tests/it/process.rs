@@ -69,7 +69,7 @@ fn paused_process_responds_after_resume() {
         });
         sleep(Duration::from_secs(1)).await;
         world.pause(&server);
-        sleep(Duration::from_secs(3000)).await;
+        sleep(Duration::from_mins(50)).await;
         assert!(probe.is_alive(), "the connection survives a paused peer");
         world.resume(&server);
         assert_eq!(probe.exited().await, Exit::Returned(Ok(())));

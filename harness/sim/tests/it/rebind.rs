@@ -109,9 +109,7 @@ fn port_with_a_listener_is_in_use() {
         let first = world.start("b", "echo", echo);
         sleep(Duration::from_secs(1)).await;
         let second = world.start("b", "other", echo);
-        assert!(
-            matches!(second.exited().await, Exit::Returned(Err(why)) if why.contains("in use"))
-        );
+        std::assert_matches!(second.exited().await, Exit::Returned(Err(why)) if why.contains("in use"));
         assert!(first.is_alive());
     });
 }
@@ -167,7 +165,7 @@ fn late_reader_receives_all_data_of_a_closed_connection() {
             let to = address(world, "b");
             let client = world.start("a", "client", move |env| async move {
                 let mut stream = env.connect(to).await.expect("it listens");
-                sleep(Duration::from_secs(300)).await;
+                sleep(Duration::from_mins(5)).await;
                 assert_eq!(stream.read_to_end(&mut Vec::new()).await.ok(), Some(size));
                 Ok(())
             });

@@ -136,5 +136,5 @@ fn thread_is_refused_even_if_the_program_returns_in_the_same_poll() {
         };
         world.start("a", "program", program).exited().await
     });
-    assert!(matches!(report.result, Exit::Unsupported(_)), "{:?}", report.result);
+    std::assert_matches!(report.result, Exit::Unsupported(_), "{:?}", report.result);
 }

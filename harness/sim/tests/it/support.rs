@@ -147,7 +147,7 @@ pub fn stream_under(fault: Fault, length: Duration) -> Streamed {
             }
             // Keep the connection open until the sink has read everything or the connection fails.
             let mut end = [0];
-            match tokio::time::timeout(Duration::from_secs(3600), stream.read(&mut end)).await {
+            match tokio::time::timeout(Duration::from_hours(1), stream.read(&mut end)).await {
                 Ok(Err(e)) => Err(format!("{:?}", e.kind())),
                 _ => Ok(()),
             }
@@ -157,7 +157,7 @@ pub fn stream_under(fault: Fault, length: Duration) -> Streamed {
         sleep(length).await;
         let end = tokio::time::Instant::now();
         world.end(fault);
-        sleep(Duration::from_secs(300)).await;
+        sleep(Duration::from_mins(5)).await;
         let mut read = Vec::new();
         while let Ok((n, at)) = received.try_recv() {
             read.push((n, at.saturating_duration_since(end)));

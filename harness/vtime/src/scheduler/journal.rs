@@ -54,7 +54,7 @@ impl Scheduler {
 /// Returns the path or the descriptor of a call.
 fn subject(process: &Process, call: Sysno, [first, second, ..]: [u64; 6]) -> String {
     use Sysno::*;
-    let path = |address| process.read_path(address).map(|it| format!("{it:?}")).unwrap_or_default();
+    let path = |address| process.read_path(address).map_or_default(|it| format!("{it:?}"));
     match call {
         open | stat | lstat | access | statfs | readlink | mkdir | unlink | rename | chdir => {
             path(first)

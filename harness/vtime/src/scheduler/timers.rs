@@ -119,7 +119,7 @@ impl Timers {
 
     /// Returns a timer's interval and the time until it expires.
     pub fn setting(&self, now: Clock, number: i32) -> [Duration; 2] {
-        self.get(number).map_or_else(Default::default, |timer| {
+        self.get(number).map_or_default(|timer| {
             [timer.interval, timer.due.unwrap_or_default().saturating_sub(now.elapsed)]
                 .map(|it| it / timer.slowness())
         })

@@ -80,6 +80,6 @@ impl Scheduler {
         let running = self.threads.iter().position(|thread| thread.is_running());
         let index = running.or_else(|| self.index(self.current));
         let process = index.map(|index| self.process(index)).or(self.processes.values().next());
-        process.map(Process::name).unwrap_or_default()
+        process.map_or_default(Process::name)
     }
 }

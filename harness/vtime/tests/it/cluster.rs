@@ -16,7 +16,7 @@ use crate::driver::at;
 pub const A: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 1);
 pub const B: Ipv4Addr = Ipv4Addr::new(10, 2, 0, 1);
 pub const SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 80);
-const IDLE: Duration = Duration::from_secs(30 * 24 * 3600);
+const IDLE: Duration = Duration::from_hours(30 * 24);
 
 #[derive(Default)]
 pub struct Names(pub Lock<BTreeMap<String, Vec<Record>>>);

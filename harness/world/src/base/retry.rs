@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 pub const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// How long an engineer repeats a failing request, or waits for a machine, before the step fails.
-pub const OPERATOR_PATIENCE: Duration = Duration::from_secs(600);
+pub const OPERATOR_PATIENCE: Duration = Duration::from_mins(10);
 /// The limit of all actions of the staff, except for single `etcdctl` commands.
 pub const RETRY_LIMIT: RetryLimit = RetryLimit::Time(OPERATOR_PATIENCE);
 

@@ -207,7 +207,7 @@ impl Unit {
     ) -> Result<(), String> {
         retry(RETRY_LIMIT, || async {
             let has_power = self.world.has_power(&self.machine);
-            has_power.then_some(()).ok_or_else(|| format!("{} does not answer", self.machine))
+            has_power.ok_or_else(|| format!("{} does not answer", self.machine))
         })
         .await?;
         let _alone = self.restarting.lock().await;

@@ -103,7 +103,7 @@ mod tests {
             ("POST", "/api", ""),
         ] {
             let found = describe(&Manifests::default(), method, target);
-            assert_eq!(found.map_or(String::new(), |(verb, it)| format!("{verb} {it}")), expected);
+            assert_eq!(found.map_or_default(|(verb, it)| format!("{verb} {it}")), expected);
         }
     }
 }

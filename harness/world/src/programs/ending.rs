@@ -67,7 +67,7 @@ impl Ended {
         // An older line is ordinary output, which says nothing about the failure.
         let last = self.lines.back().filter(|(at, _)| now - at < 0.01);
         let line = self.last_words().map(|at| &self.lines[at]).or(last);
-        let text = line.map(|(_, line)| message(line)).unwrap_or_default();
+        let text = line.map_or_default(|(_, line)| message(line));
         let words = text.split(|it: char| !it.is_alphanumeric());
         let words = words.filter(|it| !it.is_empty() && !it.contains(char::is_numeric));
         let identity = format!("{program}, {}: {}", self.exit, Vec::from_iter(words).join(" "));
@@ -187,7 +187,7 @@ impl Programs {
     ) -> Option<usize> {
         let record = &mut self.0.state.lock().record;
         record.programs.logs.iter().all(|log| log.of != label).then(|| {
-            let lines = ended.map(Ended::excerpt).unwrap_or_default();
+            let lines = ended.map_or_default(Ended::excerpt);
             record.programs.logs.push(ProgramLog { of: label.to_owned(), lines });
             record.violations.push(violation);
             record.details.push(detail);

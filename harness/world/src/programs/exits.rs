@@ -101,7 +101,7 @@ impl Programs {
         let stays_stopped = self.stays_stopped(machine, spec, ended);
         let sequel = if stays_stopped { " and stays stopped" } else { "" };
         let summary = format!("{server} ends with {}{sequel}", ended.exit);
-        let line = ended.error_line().map(|it| format!(": {it}")).unwrap_or_default();
+        let line = ended.error_line().map_or_default(|it| format!(": {it}"));
         tracing::info!(
             kind = PROGRAM_EXITED,
             on = machine,

@@ -64,7 +64,7 @@ impl Programs {
             };
         }
         let runtime = self.0.state.lock().runtime.clone();
-        let containers = runtime.map(|it| it.all_running()).unwrap_or_default();
+        let containers = runtime.map_or_default(|it| it.all_running());
         let is_meant = |it: &&Arc<Container>| {
             it.label == name || it.name == name || accessors::name(&it.pod()) == name
         };

@@ -16,7 +16,7 @@ use harness_scenario::{Journey, Scenario};
 /// The time between two checks, and the width of a bucket.
 const BUCKET: Duration = Duration::from_secs(10);
 /// The time that a check looks back: much more than the minute that decides.
-const WINDOW: Duration = Duration::from_secs(600);
+const WINDOW: Duration = Duration::from_mins(10);
 /// A request ends at most this long after its timeout.
 const REQUEST_GRACE: Duration = Duration::from_secs(1);
 

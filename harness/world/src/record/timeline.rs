@@ -98,7 +98,7 @@ impl Timeline {
         let repetition = EventKind::find(&event.kind)?.repetition;
         let pause = match repetition {
             Repetition::Always | Repetition::Series => Duration::ZERO,
-            Repetition::HalfHourly => Duration::from_secs(30 * 60),
+            Repetition::HalfHourly => Duration::from_mins(30),
             Repetition::Once => Duration::MAX,
         };
         let mut entry = entry(event, steps, calendar);
@@ -192,7 +192,7 @@ pub(super) fn entry(event: &Event, steps: &[StepOutcome], calendar: &Calendar) -
 /// The owner of the pod that an event is about: all pods of a rollout fail alike. Kubernetes names
 /// a pod after its owner and appends a random suffix.
 fn subject(event: &Event) -> String {
-    let pod = event.fields.get("pod").map(String::as_str).unwrap_or_default();
+    let pod = event.fields.get("pod").map_or_default(String::as_str);
     pod.rsplit_once('-').map_or(pod, |(owner, _)| owner).to_owned()
 }
 

@@ -33,7 +33,7 @@ use outcome::{SimulatedRun, build_outcome, event_of};
 use stop::Stop;
 
 /// The time between the boot of the machines and the first act.
-const BOOT_LEAD_TIME: Duration = Duration::from_secs(3600);
+const BOOT_LEAD_TIME: Duration = Duration::from_hours(1);
 
 /// Executes a request on the calling thread. The thread must be new, because libraries keep hash
 /// keys and dates per thread.

@@ -127,7 +127,7 @@ fn fault(
         start: at(report.wall.0),
         end: report.wall.1.map(at),
         targets: report.targets.clone(),
-        step: event.map_or(String::new(), |event| event.message.clone()),
+        step: event.map_or_default(|event| event.message.clone()),
         step_index: process.and_then(|id| steps.iter().position(|s| s.process_id == Some(id))),
         effects: report.effects,
     }

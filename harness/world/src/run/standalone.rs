@@ -92,7 +92,7 @@ pub(crate) async fn run(
     let clients: Vec<Unit> = clients.collect();
 
     let watch = |it: &StaffContext| Downtimes::watch(world, it.etcd.clone(), leaders.clone(), None);
-    let (downtimes, samples) = (context.as_ref().map(watch).unwrap_or_default(), &history.samples);
+    let (downtimes, samples) = (context.as_ref().map_or_default(watch), &history.samples);
     let mut state = if let Some(context) = context.clone() {
         let staff = move |env, _: &str| EtcdStaff { env, context: context.clone() };
         run_acts((request, stop), &runner, (&faults, None), samples, staff).await

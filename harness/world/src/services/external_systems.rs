@@ -23,7 +23,7 @@ use harness_scenario::platform::Users;
 use harness_scenario::{Scenario, Settings, Workload};
 
 /// How long the data centres may take to replay their advices after the clients have stopped.
-const RECONCILIATION_MAX: Duration = Duration::from_secs(300);
+const RECONCILIATION_MAX: Duration = Duration::from_mins(5);
 /// The pause between two audits.
 const POLL: Duration = Duration::from_secs(10);
 

@@ -342,7 +342,7 @@ impl Pod {
                 ));
             }
         };
-        let kind = routes.map(|it| it.failure_kind(next, to.ip())).unwrap_or_default();
+        let kind = routes.map_or_default(|it| it.failure_kind(next, to.ip()));
         // A call on an idle connection skips the look-up.
         let sends = || {
             trace.sends(&env.identity().machine, next, target);

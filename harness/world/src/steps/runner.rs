@@ -46,7 +46,7 @@ pub trait Staff: Send + Sync {
 
     /// Returns the machines that an action would affect now.
     fn affected(&self, action: &Action) -> Vec<String> {
-        self.faults().map(|faults| faults.affected(action)).unwrap_or_default()
+        self.faults().map_or_default(|faults| faults.affected(action))
     }
 
     /// Returns the injector whose `heal` ends the repetitions of a step.

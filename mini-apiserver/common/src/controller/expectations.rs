@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// `ExpectationsTimeout` of `pkg/controller/controller_utils.go`.
-const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Pending creations and deletions of pods, by owner.
 #[derive(Debug, Default)]

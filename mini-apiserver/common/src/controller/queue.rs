@@ -19,7 +19,7 @@ const BACKOFF: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 
 /// The longest delay. Those of objects go up to 2⁶³ s, which no clock can add.
-const DELAY_MAX: Duration = Duration::from_secs(365 * 86_400);
+const DELAY_MAX: Duration = Duration::from_hours(365 * 24);
 
 /// A queue of keys.
 #[derive(Debug)]
@@ -231,7 +231,7 @@ mod tests {
                 queue.finish(&key, &Err::<(), ()>(()), 15);
             }
         };
-        let _: Result<(), _> = tokio::time::timeout(Duration::from_secs(3600), work).await;
+        let _: Result<(), _> = tokio::time::timeout(Duration::from_hours(1), work).await;
         assert_eq!(tries.len(), 16, "one try and 15 more");
         let last = tries[15].as_secs();
         assert!((160..170).contains(&last), "5 ms doubled 15 times is about 164 s, not {last} s");

@@ -45,8 +45,7 @@ impl Log {
         if bytes.is_empty() {
             return;
         }
-        let text =
-            String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(&bytes)).into_owned();
+        let text = String::from_utf8_lossy(bytes.trim_suffix(b"\n")).into_owned();
         if bytes.strip_suffix(b"\n") != Some(text.as_bytes()) {
             self.raw.lines.insert(self.end(), bytes);
         }

@@ -20,8 +20,8 @@ use crate::rest_client::accessors;
 /// `backOffPeriod` and `MaxContainerBackOff`. A program that ran for `RESTART_RESET` starts with
 /// the first pause again.
 pub(super) const RESTART_BACKOFF: Duration = Duration::from_secs(10);
-pub(super) const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5 * 60);
-pub(super) const RESTART_RESET: Duration = Duration::from_secs(10 * 60);
+pub(super) const RESTART_BACKOFF_MAX: Duration = Duration::from_mins(5);
+pub(super) const RESTART_RESET: Duration = Duration::from_mins(10);
 /// The pause before looking for a free address again.
 const ADDRESS_RETRY: Duration = Duration::from_secs(10);
 /// The grace period of a pod that does not specify one.
@@ -251,8 +251,8 @@ impl Worker {
                 condition("PodScheduled", true),
             ],
             "containerStatuses": [{
-                "name": first.map(|first| accessors::text(first, "/name")).unwrap_or_default(),
-                "image": first.map(|first| accessors::text(first, "/image")).unwrap_or_default(),
+                "name": first.map_or_default(|first| accessors::text(first, "/name")),
+                "image": first.map_or_default(|first| accessors::text(first, "/image")),
                 "imageID": "",
                 "ready": ready,
                 "restartCount": self.restarts,

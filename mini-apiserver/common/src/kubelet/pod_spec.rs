@@ -141,8 +141,7 @@ pub(super) fn sandbox(pod: &Value, ip: IpAddr, files: BTreeMap<String, String>) 
         name: accessors::name(pod).to_string(),
         image: containers(pod)
             .next()
-            .map(|first| accessors::text(first, "/image"))
-            .unwrap_or_default()
+            .map_or_default(|first| accessors::text(first, "/image"))
             .to_string(),
         ip,
         env,

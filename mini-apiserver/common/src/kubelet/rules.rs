@@ -15,7 +15,7 @@ pub const RULES_ANNOTATION: &str = "anatomy.dev/containers";
 /// The most rules in an annotation. Each is compared with each container.
 const RULES_MAX: usize = 64;
 /// The longest `after`.
-const AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
+const AFTER_MAX: Duration = Duration::from_hours(365 * 24);
 
 /// Says how some containers behave: one effect and any options, separated by spaces.
 ///

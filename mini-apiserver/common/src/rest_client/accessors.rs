@@ -45,7 +45,7 @@ pub fn number(object: &Value, pointer: &str) -> Option<i64> {
 
 /// Returns the list at a JSON pointer, or an empty list.
 pub fn items<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    find(object, pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+    find(object, pointer).and_then(Value::as_array).map_or_default(Vec::as_slice)
 }
 
 /// Returns the map of strings at a JSON pointer, or an empty map.
@@ -111,7 +111,7 @@ pub fn controller(object: &Value) -> Option<&Value> {
 
 /// Returns the uid of the owner that controls the object, or an empty string.
 pub fn controller_uid(object: &Value) -> &str {
-    controller(object).map(|owner| text(owner, "/uid")).unwrap_or_default()
+    controller(object).map_or_default(|owner| text(owner, "/uid"))
 }
 
 /// Returns the numbers of the named ports of a pod; the first port with a name counts.

@@ -353,7 +353,7 @@ impl Client {
         if let Some((kind, _)) = &body {
             request = request.header(header::CONTENT_TYPE, *kind);
         }
-        let body = body.map(|(_, bytes)| bytes).unwrap_or_default();
+        let body = body.map_or_default(|(_, bytes)| bytes);
         request.body(Full::new(body)).map_err(|error| Error::Decode {
             path: path.to_string(),
             detail: format!("not a path that can be asked for: {error}"),

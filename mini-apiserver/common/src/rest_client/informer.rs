@@ -18,7 +18,7 @@ pub use super::store::{Change, Store};
 pub type Resync = std::ops::Range<Duration>;
 
 /// The default of `--min-resync-period` of the controller-manager: 12 to 24 hours.
-pub const DEFAULT_RESYNC: Resync = Duration::from_secs(12 * 3600)..Duration::from_secs(24 * 3600);
+pub const DEFAULT_RESYNC: Resync = Duration::from_hours(12)..Duration::from_hours(24);
 
 type Handler = Box<dyn FnMut(&Change) + Send>;
 

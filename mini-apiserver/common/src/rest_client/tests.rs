@@ -47,7 +47,7 @@ async fn busy_connection_makes_the_client_open_another() {
     let client = client(&env, &fake);
     let hanging = client.with_timeout(Duration::from_millis(200));
     let (hung, answered) = tokio::join!(hanging.get("/hangs"), client.get("/quick"));
-    assert!(matches!(hung, Err(Error::Timeout)));
+    std::assert_matches!(hung, Err(Error::Timeout));
     answered.expect("response");
     assert!(fake.requests().contains(&"1 GET /quick".to_string()));
 }
@@ -74,7 +74,7 @@ async fn write_is_not_resent_after_a_broken_connection() {
     let client = client(&env, &fake);
     client.get("/a").await.expect("response");
     let error = client.create("/a", &json!({})).await.expect_err("connection closed");
-    assert!(matches!(error, Error::Io(_)), "{error}");
+    std::assert_matches!(error, Error::Io(_), "{error}");
     assert_eq!(fake.requests(), ["0 GET /a", "0 POST /a"]);
 }
 
@@ -148,7 +148,7 @@ async fn watch_joins_chunks_into_events_and_returns_its_connection() {
     client.get("/a").await.expect("response");
     assert_eq!(fake.requests()[1], "0 GET /a", "the same connection");
     let mut broken = client.watch("/broken").await.expect("watch");
-    assert!(matches!(broken.next().await, Some(Err(Error::Io(_)))));
+    std::assert_matches!(broken.next().await, Some(Err(Error::Io(_))));
     assert!(broken.next().await.is_none());
 }
 

@@ -61,7 +61,7 @@ impl Config {
             service_account_lookup: true,
             admits_service_accounts: false,
             issuer: "https://kubernetes.default.svc.cluster.local".to_string(),
-            min_request_timeout: Duration::from_secs(1800),
+            min_request_timeout: Duration::from_mins(30),
             idle_time: None,
             request_cpu: Duration::from_micros(300),
         }

@@ -22,7 +22,7 @@ use super::etcd::{Etcd, EtcdError, EtcdWatch};
 use super::transaction;
 
 /// `--etcd-compaction-interval`.
-const INTERVAL: Duration = Duration::from_secs(5 * 60);
+const INTERVAL: Duration = Duration::from_mins(5);
 /// The bytes of writes after which a round begins early.
 const VOLUME_MAX: usize = 8 << 20;
 /// The time after which a round is given up.

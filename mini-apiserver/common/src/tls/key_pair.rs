@@ -72,7 +72,7 @@ impl KeyPair {
     /// Returns the DNS names and the IP addresses for which the certificate is valid.
     pub fn hosts(&self) -> Vec<String> {
         let chain = read_certificates(self.certificate.as_bytes());
-        chain.first().and_then(|leaf| parse(leaf).ok()).as_ref().map(hosts).unwrap_or_default()
+        chain.first().and_then(|leaf| parse(leaf).ok()).as_ref().map_or_default(hosts)
     }
 
     /// Returns the certificates alone, although their file may also have held the key.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// `--horizontal-pod-autoscaler-downscale-stabilization`.
 const DOWN_WINDOW_SECONDS: i64 = 300;
 /// The longest window and the longest period that the API allows.
-const MEMORY: Duration = Duration::from_secs(3600);
+const MEMORY: Duration = Duration::from_hours(1);
 
 #[derive(Default)]
 pub(super) struct History {

@@ -198,7 +198,7 @@ impl Ownership {
         let uid = &new.uid;
         self.learn(&new.api_version, &new.kind, !new.namespace.is_empty());
         let old = self.objects.insert(uid.clone(), new.clone());
-        let before = old.as_ref().map(|old| old.owners.as_slice()).unwrap_or_default();
+        let before = old.as_ref().map_or_default(|old| old.owners.as_slice());
         let (known, current) = (by_uid(before), by_uid(&new.owners));
         for owner in before {
             let now = current.get(owner.uid.as_str());

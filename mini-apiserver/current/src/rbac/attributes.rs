@@ -117,7 +117,7 @@ fn selected_name(selector: &str) -> &str {
         return "";
     }
     let mut names = selector.split(',').filter_map(|term| term.strip_prefix("metadata.name="));
-    names.next().map_or("", |name| name.strip_prefix('=').unwrap_or(name))
+    names.next().map_or("", |name| name.trim_prefix('='))
 }
 
 #[cfg(test)]

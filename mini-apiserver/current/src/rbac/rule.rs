@@ -114,7 +114,7 @@ pub(crate) fn missing(held: &[&Value], wanted: &[Value]) -> Option<BTreeSet<Stri
         }
     }
     lines.extend(verbs.into_iter().map(|((group, resource, name), verbs)| {
-        let names = name.map(|name| format!("ResourceNames:[{name:?}], ")).unwrap_or_default();
+        let names = name.map_or_default(|name| format!("ResourceNames:[{name:?}], "));
         let verbs = quote(verbs);
         format!("{{APIGroups:[{group:?}], Resources:[{resource:?}], {names}Verbs:{verbs}}}")
     }));

@@ -42,7 +42,7 @@ use volumes::{Choice, Storage};
 /// The `schedulerName` of the pods that this scheduler places.
 const NAME: &str = "default-scheduler";
 /// `bindTimeoutSeconds` of `VolumeBinding`.
-const VOLUME_TIMEOUT: Duration = Duration::from_secs(600);
+const VOLUME_TIMEOUT: Duration = Duration::from_mins(10);
 
 enum Input {
     Pod(Change),

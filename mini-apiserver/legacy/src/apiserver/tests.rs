@@ -205,7 +205,7 @@ async fn watch_gets_no_response_until_the_cache_is_ready() {
     let path = format!("{ENDPOINTS}?watch=true");
     let watch = world.get(&path);
     tokio::pin!(watch);
-    let hour = Duration::from_secs(3600);
+    let hour = Duration::from_hours(1);
     assert!(tokio::time::timeout(hour, &mut watch).await.is_err());
     world.etcd[&Kind::Endpoints].hang(false);
     assert_eq!(watch.await.status(), 200);

@@ -22,7 +22,7 @@ use super::informers::Informers;
 /// `--node-monitor-period`, `--node-monitor-grace-period`, `--pod-eviction-timeout`.
 const PERIOD: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(40);
-const EVICTION_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const EVICTION_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The last heartbeat of a node, and when it arrived.
 #[derive(Debug)]
@@ -108,8 +108,7 @@ fn next_action(node: &Value, heartbeats: &mut BTreeMap<String, Heartbeat>) -> No
     let text = accessors::items(node, "/status/conditions")
         .iter()
         .find(|condition| accessors::text(condition, "/type") == "Ready")
-        .map(|condition| accessors::text(condition, "/lastHeartbeatTime"))
-        .unwrap_or_default();
+        .map_or_default(|condition| accessors::text(condition, "/lastHeartbeatTime"));
     let last = heartbeats.entry(accessors::name(node).to_string()).or_insert_with(|| Heartbeat {
         text: text.to_string(),
         at: now,

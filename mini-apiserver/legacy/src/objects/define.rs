@@ -71,7 +71,7 @@ macro_rules! objects {
             }
 
             fn from_wire(wire: Option<anatomy_proto::k8s::$name>) -> Self {
-                wire.map($crate::objects::wire::Wire::from_wire).unwrap_or_default()
+                wire.map_or_default($crate::objects::wire::Wire::from_wire)
             }
         }
     )*};

@@ -294,7 +294,7 @@ mod tests {
         let pod = new(Kind::Pod, pod).unwrap();
         assert_eq!(pod.meta().uid, "u1");
         assert_eq!(pod.meta().creation_timestamp, Time::from_unix(1_509_109_800));
-        assert!(matches!(pod, Object::Pod(pod) if pod.status.phase == "Pending"));
+        std::assert_matches!(pod, Object::Pod(pod) if pod.status.phase == "Pending");
     }
 
     #[test]
@@ -309,7 +309,7 @@ mod tests {
         }
         update(&old, &mut new, Part::Main).unwrap();
         assert_eq!(new.meta().generation, 2);
-        assert!(matches!(&new, Object::Deployment(new) if new.status.replicas == 0));
+        std::assert_matches!(&new, Object::Deployment(new) if new.status.replicas == 0);
     }
 
     #[test]

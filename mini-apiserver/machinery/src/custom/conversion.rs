@@ -81,7 +81,7 @@ fn check_service(service: &Value, causes: &mut Vec<Cause>) {
         _ if matches!(path, "" | "/") => None,
         None => Some("must start with a '/'".to_string()),
         Some(path) => {
-            let mut segments = path.strip_suffix('/').unwrap_or(path).split('/').enumerate();
+            let mut segments = path.trim_suffix('/').split('/').enumerate();
             segments.find_map(|(index, segment)| match segment {
                 "" => Some(format!("segment[{index}] may not be empty")),
                 _ => Some(format!("segment[{index}]: {}", formats::subdomain(segment).first()?)),

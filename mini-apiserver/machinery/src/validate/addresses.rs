@@ -12,9 +12,9 @@ pub const FORMATS: &[(&str, Check)] = &[
     ("canonical_cidr", canonical_cidr),
     ("canonical_ip", canonical_ip),
     ("cidr", cidr),
-    ("domain", |text| domain(text.strip_suffix('.').unwrap_or(text), 2, "two")),
+    ("domain", |text| domain(text.trim_suffix('.'), 2, "two")),
     ("endpoint_ip", endpoint_ip),
-    ("external_name", |text| subdomain(text.strip_suffix('.').unwrap_or(text))),
+    ("external_name", |text| subdomain(text.trim_suffix('.'))),
     ("host", host),
     ("ip", |text| unless(parse_ip(text).is_some(), IP)),
     ("no_ip", |text| unless(parse_ip(text).is_none(), "must be a DNS name, not an IP address")),
@@ -139,8 +139,7 @@ fn search_domain(text: &str) -> Vec<String> {
         Some(rest) if rest.starts_with(['_', '-']) || rest.is_empty() => "-".to_string(),
         rest => rest.unwrap_or(label).replace('_', "-"),
     };
-    let labels: Vec<String> =
-        text.strip_suffix('.').unwrap_or(text).split('.').map(plain).collect();
+    let labels: Vec<String> = text.trim_suffix('.').split('.').map(plain).collect();
     subdomain(&labels.join("."))
 }
 
@@ -174,7 +173,7 @@ fn webhook_path(text: &str) -> Vec<String> {
         return Vec::new();
     }
     let Some(rest) = text.strip_prefix('/') else { return unless(false, "must start with a '/'") };
-    let mut segments = rest.strip_suffix('/').unwrap_or(rest).split('/').enumerate();
+    let mut segments = rest.trim_suffix('/').split('/').enumerate();
     let wrong = segments.find_map(|(index, segment)| match segment {
         "" => Some(format!("segment[{index}] may not be empty")),
         _ => subdomain(segment).pop().map(|fault| format!("segment[{index}]: {fault}")),

@@ -118,5 +118,5 @@ fn device_attribute(text: &str) -> Vec<String> {
     let why = "a valid C identifier must start with alphabetic character or '_', followed by a \
                string of alphanumeric characters or '_'";
     let length = unless(name.len() <= 32, "may not be more than 32 bytes");
-    [driver.map(driver_name).unwrap_or_default(), length, unless(is_identifier, why)].concat()
+    [driver.map_or_default(driver_name), length, unless(is_identifier, why)].concat()
 }

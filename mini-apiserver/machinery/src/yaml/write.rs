@@ -136,7 +136,7 @@ fn is_base_60(text: &str) -> bool {
     let has_digits = |text: &str| text.chars().all(|c| c.is_ascii_digit() || c == '_');
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let Some((first, rest)) = whole.split_once(':') else { return false };
-    let first = first.strip_prefix(['-', '+']).unwrap_or(first);
+    let first = first.trim_prefix(['-', '+']);
     let is_minute = |part: &str| {
         part.len() <= 2 && has_digits(part) && part.parse::<u8>().is_ok_and(|number| number < 60)
     };

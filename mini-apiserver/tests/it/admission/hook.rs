@@ -172,7 +172,7 @@ async fn answer(request: Request<Incoming>, calls: Calls) -> Result<Response<Ful
         "broken" => return page(500, "out of order\n"),
         "hang-up" => return Err("the connection ends".to_string()),
         "slow" => {
-            tokio::time::sleep(Duration::from_secs(3600)).await;
+            tokio::time::sleep(Duration::from_hours(1)).await;
             json!({ "allowed": true })
         }
         "convert" => convert(&request),

@@ -27,7 +27,7 @@ use crate::launch::{bare, start, start_member};
 /// The time between two steps, in which controllers react.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// How long a story waits for the end of a watch that the server closes.
-const WATCH_MAX: Duration = Duration::from_secs(120);
+const WATCH_MAX: Duration = Duration::from_mins(2);
 
 /// A step whose answer differs from the recorded one.
 #[derive(Debug)]

@@ -26,7 +26,7 @@ use crate::upstream;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long a step may take before its objects count as different.
-const PATIENCE: Duration = Duration::from_secs(180);
+const PATIENCE: Duration = Duration::from_mins(3);
 /// How long the objects have to stay the same before they are recorded.
 const REST: Duration = Duration::from_secs(8);
 /// The time of all changes of pods, so that no back-off of a Job is left.

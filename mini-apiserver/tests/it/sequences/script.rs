@@ -58,7 +58,7 @@ impl Script {
                     let (key, summary) = result.trim_start().split_once(' ').expect("a summary");
                     changes.entry(key.to_string()).or_default().push(summary.to_string());
                 }
-                let mut state = steps.last().map(|(_, state)| state.clone()).unwrap_or_default();
+                let mut state = steps.last().map_or_default(|(_, state)| state.clone());
                 state.extend(changes);
                 state.retain(|_, summaries| *summaries != [GONE]);
                 steps.push((line.to_string(), state));

@@ -153,13 +153,9 @@ mod tests {
     fn known_file_is_found_and_unknown_file_is_an_error() {
         let reflection = Reflection::new(&["a.B"]);
         let by_name = |name: &str| reflection.answer(&MessageRequest::FileByFilename(name.into()));
-        assert!(matches!(by_name("kv.proto"), MessageResponse::FileDescriptorResponse(_)));
-        assert!(
-            matches!(by_name("none.proto"), MessageResponse::ErrorResponse(e) if e.error_code == 5)
-        );
+        std::assert_matches!(by_name("kv.proto"), MessageResponse::FileDescriptorResponse(_));
+        std::assert_matches!(by_name("none.proto"), MessageResponse::ErrorResponse(e) if e.error_code == 5);
         let listed = reflection.answer(&MessageRequest::ListServices(String::new()));
-        assert!(
-            matches!(listed, MessageResponse::ListServicesResponse(l) if l.service[0].name == "a.B")
-        );
+        std::assert_matches!(listed, MessageResponse::ListServicesResponse(l) if l.service[0].name == "a.B");
     }
 }

@@ -230,7 +230,7 @@ mod tests {
             [poll_fn(|cx| link.poll_change(cx)).await, poll_fn(|cx| link.poll_change(cx)).await]
         };
         let ((), changes) = tokio::join!(receive, changes);
-        assert!(matches!(changes, [Change::SnapshotSent, Change::SnapshotSent]), "{changes:?}");
+        std::assert_matches!(changes, [Change::SnapshotSent, Change::SnapshotSent]);
         assert_eq!((link.stalled(), link.close()), (None, 0));
     }
 
@@ -242,7 +242,7 @@ mod tests {
             r#type: MessageType::MsgSnap.into(),
             ..Message::default()
         }));
-        assert!(matches!(poll_fn(|cx| link.poll_change(cx)).await, Change::Failed(_)));
+        std::assert_matches!(poll_fn(|cx| link.poll_change(cx)).await, Change::Failed(_));
         assert_eq!(link.close(), 1);
     }
 
@@ -253,7 +253,7 @@ mod tests {
         link.flush();
         assert_eq!((0..2 * QUEUE).filter(|_| link.push(&Frame::default())).count(), QUEUE - 1);
         drop(peer);
-        assert!(matches!(poll_fn(|cx| link.poll_change(cx)).await, Change::Failed(_)));
+        std::assert_matches!(poll_fn(|cx| link.poll_change(cx)).await, Change::Failed(_));
         assert_eq!(link.close(), 1, "the snapshot is lost");
         assert!(!link.push(&Frame::default()));
     }

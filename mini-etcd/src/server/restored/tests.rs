@@ -69,6 +69,6 @@ async fn backup_of_a_newer_release_is_refused_unchanged() {
     let before = disk.0.lock().unwrap().clone();
     let directory = Directory::lock(Arc::new(disk.clone()), &config.data_dir).await.unwrap();
     let error = take_over(&directory, &config).await.unwrap_err();
-    assert!(matches!(error, Error::Storage(storage::Error::Newer { .. })), "{error}");
+    std::assert_matches!(error, Error::Storage(storage::Error::Newer { .. }), "{error}");
     assert!(*disk.0.lock().unwrap() == before);
 }

@@ -71,7 +71,7 @@ async fn flipped_bit_in_format_1_is_damage() {
     let path = old_file(&disk, FIRST, &writes(1..=2));
     for at in 0..disk.with(&path, |file| file.len()) {
         disk.with(&path, |file| file[at] ^= 1 << (at % 8));
-        assert!(matches!(refusal(&disk).await, Error::Damaged { .. }), "byte {at}");
+        std::assert_matches!(refusal(&disk).await, Error::Damaged { .. }, "byte {at}");
         disk.with(&path, |file| file[at] ^= 1 << (at % 8));
     }
 }

@@ -36,7 +36,7 @@ fn malformed_message_error_names_the_sender() {
         Message { entries: gap, ..from(2, 1, MessageType::MsgApp) },
     ] {
         let error = refusal(message);
-        assert!(matches!(error, Error::Malformed { from: 2, .. }), "{error}");
+        std::assert_matches!(error, Error::Malformed { from: 2, .. }, "{error}");
     }
 }
 

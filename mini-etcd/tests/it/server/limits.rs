@@ -167,7 +167,7 @@ fn compaction_frees_memory_disk_and_quota() {
             tokio::select! {
                 biased;
                 ended = &mut member => panic!("{ended:?}"),
-                done = tokio::time::timeout(Duration::from_secs(120), writing) => done.unwrap(),
+                done = tokio::time::timeout(Duration::from_mins(2), writing) => done.unwrap(),
             }
         });
     });

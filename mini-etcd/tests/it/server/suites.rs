@@ -156,7 +156,7 @@ async fn idle_watch_gets_progress_at_the_given_interval() {
         client.watch().watch(tokio_stream::once(request)).await.unwrap().into_inner();
     assert!(responses.message().await.unwrap().unwrap().created);
     // The default interval is ten minutes.
-    let next = tokio::time::timeout(std::time::Duration::from_secs(120), responses.message());
+    let next = tokio::time::timeout(std::time::Duration::from_mins(2), responses.message());
     let progress = next.await.unwrap().unwrap().unwrap();
     assert_eq!((progress.events.len(), progress.header.unwrap().revision), (0, revision));
 }

@@ -70,7 +70,7 @@ fn run_with_power_failures(seed: u64) -> Report<Outcome> {
                         tokio::time::sleep(Duration::from_millis(100)).await;
                     }
                 };
-                let limit = Duration::from_secs(120);
+                let limit = Duration::from_mins(2);
                 tokio::time::timeout(limit, reading).await.expect("a member came back")
             });
             members.push(all.await);

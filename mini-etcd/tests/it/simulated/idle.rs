@@ -16,7 +16,7 @@ fn idle_cluster_holds_no_election_and_is_deterministic() {
                 put_somewhere(&env, &[addr], "a", Duration::from_secs(30)).await
             });
             assert!(put.await.is_some());
-            tokio::time::sleep(Duration::from_secs(600)).await;
+            tokio::time::sleep(Duration::from_mins(10)).await;
         })
     };
     let first = once();

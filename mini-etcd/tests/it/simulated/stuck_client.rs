@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{client, client_addr, config, machine, put_somewhere, start};
 
-const HOUR: Duration = Duration::from_secs(3600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// Runs `test` with a client of three members, once they serve.
 fn with_client<T, F>(
@@ -121,7 +121,7 @@ fn client_stays_pinned_to_a_partitioned_member_despite_its_pings() {
         let (mut events, lost) = (etcd.watch(watch()).await.unwrap(), pinned(&etcd));
         isolate(world, lost);
         put_elsewhere(world, &env, lost).await;
-        assert!(timeout(Duration::from_secs(120), events.next()).await.is_err());
+        assert!(timeout(Duration::from_mins(2), events.next()).await.is_err());
         let error = etcd.put(put()).await.unwrap_err().to_string();
         assert!(error.contains("request timed out"), "{error}");
         assert_eq!(pinned(&etcd), lost);

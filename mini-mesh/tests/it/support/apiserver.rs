@@ -40,7 +40,7 @@ pub fn subsets(pods: &[u8]) -> String {
 
 fn object(name: &str, version: u64, subsets: Option<&str>) -> String {
     let metadata = format!(r#"{{"name":"{name}","resourceVersion":"{version}"}}"#);
-    let subsets = subsets.map(|subsets| format!(r#","subsets":{subsets}"#)).unwrap_or_default();
+    let subsets = subsets.map_or_default(|subsets| format!(r#","subsets":{subsets}"#));
     format!(r#"{{"kind":"Endpoints","metadata":{metadata}{subsets}}}"#)
 }
 

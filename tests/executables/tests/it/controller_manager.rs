@@ -15,7 +15,7 @@ const COMMAND: &str = r#"exec kube-controller-manager --kubeconfig "$KUBECONFIG"
 fn workloads(test: OperatorTest) -> OperatorTest {
     let text = std::fs::read_to_string(format!("{FOLDER}/manifests/workloads.yaml")).unwrap();
     let changed = Manifests::parse("changed", text.replace(":1\"", ":2\"").as_bytes()).unwrap();
-    test.nodes(2).timeout(Duration::from_secs(120)).apply(manifests("workloads")).apply(changed)
+    test.nodes(2).timeout(Duration::from_mins(2)).apply(manifests("workloads")).apply(changed)
 }
 
 /// Returns the end state without times, hashes and random names.

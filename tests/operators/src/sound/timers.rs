@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::databases::api;
 use crate::{apply, child_name, control};
 
-const QUARTER_HOUR: Duration = Duration::from_secs(900);
+const QUARTER_HOUR: Duration = Duration::from_mins(15);
 
 /// Writes the time and the number of its beats every 22 s.
 pub async fn heartbeat(client: Client) {

@@ -69,7 +69,7 @@ fn failover_has_to_be_faster_than_the_limit() {
     let failure = test(2, 150).try_replay(LOST_NODE).expect("a schedule").expect_err("too slow");
     assert_eq!(failure.differences(), ["availability: services/default/db"], "{failure}");
     assert!(failure.details()[0].ends_with("pod db-1 is ready"), "{failure}");
-    test(2, 150).max_unavailable(Duration::from_secs(180)).replay(LOST_NODE);
+    test(2, 150).max_unavailable(Duration::from_mins(3)).replay(LOST_NODE);
     test(2, 150).skip_check("availability").replay(LOST_NODE);
 }
 

@@ -239,7 +239,7 @@ fn add_kopf(table: &mut Table) {
     let test =
         test.install_manifests(manifests("manifests/crd")).apply(manifests("manifests/blue"));
     let bugs = ["lost-answer@PATCH widgets", "resource-outage@PATCH widgets", "broken-group@"];
-    table.add("kopf", test.timeout(Duration::from_secs(120)), &bugs);
+    table.add("kopf", test.timeout(Duration::from_mins(2)), &bugs);
 }
 
 #[test]

@@ -206,7 +206,7 @@ fn state_just_before_the_limit_passes_and_work_at_the_limit_gets_a_longer_one() 
     // The limit is the timeout, two quiet times, and the 15 s of the run without faults.
     slow_after_restart(110).test();
     let failure = slow_after_restart(125).run().expect_err("`c` comes too late");
-    assert_eq!(failure.remedies(), [Remedy::Timeout(Duration::from_secs(180))], "{failure}");
+    assert_eq!(failure.remedies(), [Remedy::Timeout(Duration::from_mins(3))], "{failure}");
 }
 
 #[test]

@@ -20,7 +20,7 @@ const SERVICE_VARIABLE: &str = "BENCH_SERVICE";
 const SCHEMA: &str = "create table orders (id text primary key);
                       create table stock (count integer not null);
                       insert into stock values (10)";
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_mins(5);
 const PYTHON_IMPORTS: &str = "import fastapi, psycopg2, sqlalchemy, uvicorn";
 
 /// Each search gets a process, so that it has its own setting.

@@ -68,7 +68,7 @@ pub fn keys(path: &str, names: &[&str], missing: &mut BTreeSet<String>) -> Strin
         let mut name = format!("`{key}`");
         name.extend((schema[REQUIRED] == true).then_some(" (required)"));
         name.extend(schema.get(CURRENT).map(|_| " †"));
-        let default = schema["default"].as_str().map(|it| format!("`{it}`")).unwrap_or_default();
+        let default = schema["default"].as_str().map_or_default(|it| format!("`{it}`"));
         let values = schema[RANGE].as_str().unwrap_or(text(VALUES)).replace('"', "`");
         match has_values {
             true => vec![name, default, values, text("description").to_owned()],

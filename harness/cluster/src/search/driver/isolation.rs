@@ -39,7 +39,7 @@ const FINDINGS: &str = "findings";
 const OUTPUT: &str = "worker.log";
 
 /// The test's setup can block in the worker, for example on a file lock that the test process holds.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
+const SETUP_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The test harness's main thread, and the test's.
 const CLEAN_THREADS: usize = 2;
@@ -108,7 +108,7 @@ pub(super) fn search(task: &Task, subject: &Subject<'_>) -> Outcome {
         Mode::Unnamed => Err("it is not on the thread of a `#[test]`".to_owned()),
     };
     let outcome = response.unwrap_or_else(|reason| {
-        let test = test_name().map(|name| format!(" in {name}")).unwrap_or_default();
+        let test = test_name().map_or_default(|name| format!(" in {name}"));
         let warning = format!("the search{test} uses threads, so its runs share statics: {reason}");
         print_warnings(&[warning]);
         search_on_threads(task, subject.run)

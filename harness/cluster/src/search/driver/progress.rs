@@ -31,7 +31,7 @@ pub(super) fn with_progress<T>(
 
 /// The lines get rarer, so that an hour takes only about 20 of them.
 fn interval(elapsed: Duration) -> Duration {
-    (elapsed / 2).clamp(Duration::from_secs(10), Duration::from_secs(300))
+    (elapsed / 2).clamp(Duration::from_secs(10), Duration::from_mins(5))
 }
 
 #[test]

@@ -79,7 +79,7 @@ impl Trial {
     /// The simulator and the Rust runtime print their reason last.
     pub(super) fn crashed(status: ExitStatus, output: &str, lines: &str) -> Self {
         let reason = output.lines().rfind(|line| !line.trim().is_empty());
-        let reason = reason.map(|line| format!(", after printing: {line}")).unwrap_or_default();
+        let reason = reason.map_or_default(|line| format!(", after printing: {line}"));
         Trial {
             failure: Some(format!("the run's process ended early ({status}){reason}")),
             timeline: journal::of_crashed_run(lines),

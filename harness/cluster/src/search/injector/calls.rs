@@ -101,7 +101,7 @@ impl Observed<'_> {
     /// Helps the reader to recognise it.
     pub fn describe(&self) -> String {
         let Some(message) = self.message() else {
-            return self.file.as_ref().map(|file| format!(" ({file})")).unwrap_or_default();
+            return self.file.as_ref().map_or_default(|file| format!(" ({file})"));
         };
         let size = message.bytes.len();
         match words(self.content().map_or(&[], |it| it.head)).join(" ").as_str() {

@@ -13,7 +13,7 @@ use crate::hosts::launch::{Main, check_new_name};
 use crate::model::error::Result;
 use crate::state::report::report;
 
-const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(120);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// See [`Sim::deploy`](crate::Sim::deploy).

@@ -199,7 +199,7 @@ impl Programs {
     pub fn export_drives(&self, directory: &Path) -> io::Result<()> {
         for (path, drive) in self.drives.borrow().iter() {
             if !drive.host.borrow().is_empty() {
-                let path = directory.join(path.strip_prefix("hosts").unwrap_or(path));
+                let path = directory.join(path.trim_prefix("hosts"));
                 export_files(&drive.machine.disk.path(), &path)?;
             }
         }

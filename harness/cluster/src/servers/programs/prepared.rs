@@ -28,7 +28,7 @@ const CACHE_LIMITS: Limits = Limits { archives: 32, bytes: 1 << 30 };
 const ARCHIVE_EXTENSION: &str = "anatomy-disk";
 const MANIFEST_EXTENSION: &str = "anatomy-inputs";
 /// The virtual time that one command may take.
-const TIME_LIMIT: Duration = Duration::from_secs(600);
+const TIME_LIMIT: Duration = Duration::from_mins(10);
 const SHOWN_LINES: usize = 10;
 
 struct Limits {

@@ -189,9 +189,7 @@ pub async fn offset_committed_before_processing(sim: Sim, version: Version) -> R
     });
     minute_of_chaos(sim, "consumer").await;
     sim.eventually(secs(1), async || {
-        Ok((count(&facts, "result") >= count(&facts, "commit"))
-            .then_some(())
-            .ok_or("a message was skipped")?)
+        Ok((count(&facts, "result") >= count(&facts, "commit")).ok_or("a message was skipped")?)
     })
     .await
 }
@@ -214,7 +212,7 @@ pub async fn one_read_per_message(sim: Sim, version: Version) -> Result {
             } else {
                 stream.read(message).await
             };
-            assert!(matches!(read, Ok(0 | SIZE) | Err(_)), "incomplete message");
+            std::assert_matches!(read, Ok(0 | SIZE) | Err(_), "incomplete message");
         }
     });
     minute_of_chaos(sim, "server").await;

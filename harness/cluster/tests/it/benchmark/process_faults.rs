@@ -28,10 +28,8 @@ pub async fn minute_of_any_chaos(sim: Sim, target: impl Into<Target>) {
 
 /// Waits for a workload that faults may have delayed.
 pub async fn wait_until(sim: Sim, is_finished: impl Fn() -> bool) -> Result {
-    sim.eventually(secs(180), async || {
-        Ok(is_finished().then_some(()).ok_or("the workload has not finished")?)
-    })
-    .await
+    sim.eventually(secs(180), async || Ok(is_finished().ok_or("the workload has not finished")?))
+        .await
 }
 
 #[derive(Default)]

@@ -197,7 +197,7 @@ impl Comparison {
                 true => "does not cover the whole regression. Compare it with the rows `to accept`",
                 false => "covers no regression. Remove it, or it can hide a later one",
             };
-            let workload = workload.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
+            let workload = workload.as_ref().map_or_default(|name| format!(" of {name}"));
             self.unused_acceptances
                 .push(format!("the [[accept]] for `{}`{workload} {advice}", operation.name()));
         }

@@ -44,9 +44,7 @@ pub fn transcript(marks: &[StepMark], summary: &Track) -> Vec<Line> {
     let line = |mark: &StepMark| Line {
         time: mark.time.clone(),
         step: mark.label.clone(),
-        failures: summary
-            .at(mark.at)
-            .map_or(String::new(), |(_, _, text)| text.replace('\n', "; ")),
+        failures: summary.at(mark.at).map_or_default(|(_, _, text)| text.replace('\n', "; ")),
     };
     marks.iter().map(line).collect()
 }

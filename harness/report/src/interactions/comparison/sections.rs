@@ -197,7 +197,7 @@ fn next_steps(contrasts: &[Contrast], workload: Option<&str>) -> Vec<Row> {
         Row { label: "worst run", text: format!("{}: {result}", operation.name()) },
         Row { label: REPLAY, text: command.clone() },
     ];
-    let workload = workload.map(|name| format!("workload = {name:?}, ")).unwrap_or_default();
+    let workload = workload.map_or_default(|name| format!("workload = {name:?}, "));
     for contrast in worse.filter(|contrast| !contrast.after.has_violation) {
         let experiment = contrast.operation.name();
         rows.extend(limits(contrast).into_iter().map(|limit| Row {

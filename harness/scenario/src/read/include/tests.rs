@@ -104,7 +104,7 @@ fn remove_deletes_keys_and_entries() {
     );
     assert!(variant.phases.is_empty() && variant.rare_event.is_none());
     assert_eq!(Vec::from_iter(variant.versions.keys()), ["linkerd"]);
-    assert!(matches!(variant.acts[2].end, End::At(_)));
+    std::assert_matches!(variant.acts[2].end, End::At(_));
 }
 
 #[test]

@@ -32,7 +32,7 @@ const INSTANT: Duration = Duration::from_nanos(1);
 const INTERVAL_SECONDS: u64 = 60;
 /// The time for which an orphan keeps data that it cannot send. Linux probes the closed window of the peer until the
 /// interval has grown to 120 s, which takes 325 s.
-const STALLED_MAX: Duration = Duration::from_secs(300);
+const STALLED_MAX: Duration = Duration::from_mins(5);
 
 /// Schedules [`expire`] unless it is scheduled.
 pub(crate) fn schedule(state: &mut State) {

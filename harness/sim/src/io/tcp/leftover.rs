@@ -30,7 +30,7 @@ pub struct LeftoverSocket {
 impl LeftoverSocket {
     /// No socket is older than this while no fault is active, or has been for as long. Younger ones are normal: each
     /// handshake and each close takes a round trip.
-    pub const AGE_MAX: Duration = Duration::from_secs(180);
+    pub const AGE_MAX: Duration = Duration::from_mins(3);
 }
 
 impl fmt::Display for LeftoverSocket {

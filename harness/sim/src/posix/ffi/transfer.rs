@@ -111,7 +111,7 @@ unsafe fn receive_once(fd: c_int, to: &mut [Byte], flags: c_int, from: Output) -
         let socket = &mut table[id];
         let Received { size, sender } =
             socket.receive(&mut ReadBuf::uninit(to), flags & MSG_PEEK != 0)?;
-        from.write(&sender.map(|it| encode(Some(it), socket.kind.is_v6)).unwrap_or_default());
+        from.write(&sender.map_or_default(|it| encode(Some(it), socket.kind.is_v6)));
         Ok(if flags & MSG_TRUNC != 0 { size } else { size.min(to.len()) })
     })
 }

@@ -154,7 +154,7 @@ impl Availability {
     ) -> ServiceGaps {
         let summary = |(key, gaps): (String, &[Gap])| {
             let longest = self.unintended(&key, gaps).map(|it| it.length).max().unwrap_or_default();
-            let baseline = self.services.get(&key).map(|it| it.longest).unwrap_or_default();
+            let baseline = self.services.get(&key).map_or_default(|it| it.longest);
             (key, ServiceGap { longest, baseline, schedule: schedule.to_owned() })
         };
         Gaps::measure(case, run, evidence, Duration::MAX).services().map(summary).collect()

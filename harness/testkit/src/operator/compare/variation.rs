@@ -429,7 +429,7 @@ mod tests {
                 [([true, true, false], "as in 2 of 3"), ([false; 3], "as in 3 of 3")]
             {
                 let found = lines(&cluster(wrong), &expected, &tolerance);
-                assert!(matches!(&found[..], [line] if line.contains(text)), "{found:?}");
+                std::assert_matches!(&found[..], [line] if line.contains(text), "{found:?}");
             }
         }
     }

@@ -54,7 +54,7 @@ impl Protocol for Kubernetes {
         let body = if body.is_empty() { Value::Null } else { decode(body) };
         let is_watch = has_parameter(head, "watch", |value| matches!(value, "true" | "True" | "1"));
         let api = ApiRequest {
-            uri: head.uri.path_and_query().map(ToString::to_string).unwrap_or_default(),
+            uri: head.uri.path_and_query().map_or_default(ToString::to_string),
             group: resource_of(head.uri.path()).0.to_owned(),
             has_precondition: has_precondition(&body),
             ..ApiRequest::default()

@@ -15,7 +15,7 @@ use crate::search::QUIET_TIME;
 use crate::search::Violation;
 
 /// How long a user waits for pods that make no progress.
-const STALLED: Duration = Duration::from_secs(120);
+const STALLED: Duration = Duration::from_mins(2);
 /// The number of timeouts after which a run ends although the cluster is still changing.
 const TIMEOUTS_MAX: u32 = 3;
 

@@ -26,7 +26,7 @@ use crate::search::{
 /// The time that the program has to start before the workload begins.
 const HEAD_START: Duration = Duration::from_secs(1);
 /// The time for which a user waits for the installed workloads, as `helm install --wait` does.
-pub(super) const ROLLOUT: Duration = Duration::from_secs(300);
+pub(super) const ROLLOUT: Duration = Duration::from_mins(5);
 /// The time in which a new process becomes the leader.
 pub(super) const TAKEOVER: Duration = Duration::from_secs(90);
 /// The interval at which the director looks at the run.
@@ -38,11 +38,11 @@ const OBSERVED_LIMITS: u32 = 3;
 /// The number of quiet times for which an object may change faster than a heartbeat.
 const RESTLESS_MAX: u32 = 4;
 /// The time after the last fault within which a report looks for a late repair. Many operators requeue hourly.
-const PATIENCE: Duration = Duration::from_secs(3900);
+const PATIENCE: Duration = Duration::from_mins(65);
 /// The time after the limit for which it does so if the cluster is not at rest, which costs more.
-const BUSY_PATIENCE: Duration = Duration::from_secs(300);
+const BUSY_PATIENCE: Duration = Duration::from_mins(5);
 /// The same if pods run programs, whose timers cost as much as in the run itself.
-const POD_PATIENCE: Duration = Duration::from_secs(600);
+const POD_PATIENCE: Duration = Duration::from_mins(10);
 
 pub(crate) struct Director<'a> {
     pub stage: &'a Stage,

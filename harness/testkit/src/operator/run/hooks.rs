@@ -135,7 +135,7 @@ async fn wait(stage: &Stage, hook: &Value) -> Result<(), String> {
         sleep(TICK).await;
     }
     let unready = workloads::find_unready([hook], &stage.mirror.lock().objects);
-    let why = unready.map(|it| format!("; {it}")).unwrap_or_default();
+    let why = unready.map_or_default(|it| format!("; {it}"));
     Err(format!("it did not finish within Helm's timeout of 5 min{why}"))
 }
 

@@ -189,9 +189,8 @@ impl Operator {
         expected.tolerance.periodic = first.periodic.clone();
         expected.tolerance.given = std::mem::take(&mut first.given);
         let account = self.account().ok().flatten();
-        expected.permissions = account
-            .map(|it| permissions::granted(&self.installed.objects, &it))
-            .unwrap_or_default();
+        expected.permissions =
+            account.map_or_default(|it| permissions::granted(&self.installed.objects, &it));
         expected.doubts = doubts::find_doubts(self, &run, &first);
         let mut runs = vec![BaselineRun {
             purpose: Purpose::First,

@@ -104,7 +104,7 @@ impl Operator {
             always: Vec::new(),
             ignored: Vec::new(),
             skipped: Vec::new(),
-            max_unavailable: Duration::from_secs(120),
+            max_unavailable: Duration::from_mins(2),
             is_shortened: false,
             delays: Vec::new(),
         }

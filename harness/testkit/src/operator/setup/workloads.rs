@@ -59,7 +59,7 @@ pub(crate) fn find_unready<'a>(
             event["type"] == "Warning" && text(event, "/involvedObject/name").starts_with(name)
         });
         let last = warnings.max_by_key(|event| text(event, "/lastTimestamp"));
-        let why = last.map(|event| format!(": {}", text(event, "/message"))).unwrap_or_default();
+        let why = last.map_or_default(|event| format!(": {}", text(event, "/message")));
         Some(format!("the {kind} {namespace}/{name} is not ready{why}"))
     })
 }

@@ -160,7 +160,7 @@ pub(super) fn replay(
         flaw
     } else if let Some(mut violation) = untested {
         if let Some(missed) = run.missed.iter().find(|it| it.fault.is_change()) {
-            let known = case.changes(&expected).map(|it| it.0).unwrap_or_default();
+            let known = case.changes(&expected).map_or_default(|it| it.0);
             violation.details.push(suggest_changes(missed, &known));
         }
         // No setting makes this pass, because a regression test would then pass without testing anything.

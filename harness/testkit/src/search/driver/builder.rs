@@ -64,7 +64,7 @@ pub(crate) fn test(case: Operator, faults: Vec<Fault>) -> OperatorTest {
         seed: 1,
         faults,
         has_chosen_faults: false,
-        timeout: Duration::from_secs(900),
+        timeout: Duration::from_mins(15),
         cluster: ClusterConfig::default(),
         name: std::thread::current().name().unwrap_or_default().to_owned(),
         accepted_file: ACCEPTED_FILE.into(),

@@ -325,7 +325,7 @@ impl History {
         }
         let count = |entry: &Entry| watches.get(&entry.sender.replica).map_or(0, BTreeSet::len);
         let best = requests().min_by_key(|it| (Reverse(count(it)), !it.is_accepted_write()));
-        best.map(|entry| entry.sender).unwrap_or_default()
+        best.map_or_default(|entry| entry.sender)
     }
 
     /// Returns the faults whose moment has not come.

@@ -279,7 +279,7 @@ impl AcceptedFindings {
         }
         for failure in accepted.iter() {
             let entry = self.find(failure).map(|it| &self.entries[it]);
-            let mut further = entry.map(|it| it.unnamed(failure)).unwrap_or_default();
+            let mut further = entry.map_or_default(|it| it.unnamed(failure));
             further.retain(|text| {
                 failure.0.violation.recent.contains(text)
                     || failure.0.violation.newest.contains(text)
@@ -305,7 +305,7 @@ impl AcceptedFindings {
                 let mut changed = with(&[State::Changed]).into_iter();
                 let old = changed
                     .find(|it| it.has_fault_of(failure) && it.overlap(failure) == Overlap::Partial);
-                failure.0.reason = Some(old.map(|it| it.reason.clone()).unwrap_or_default());
+                failure.0.reason = Some(old.map_or_default(|it| it.reason.clone()));
             }
             let removed = with(&[State::Gone, State::Changed]);
             let groups = causes::partition(added);

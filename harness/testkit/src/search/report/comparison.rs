@@ -227,7 +227,7 @@ impl Comparison {
     /// Compares a failing run with the run without faults, unless it is that run.
     pub fn new(run: &RunResult, good: Option<&RunResult>) -> Self {
         let subjects = run.violation.as_ref().map_or(&[][..], |it| &it.subjects);
-        let mut rows = good.map_or_else(Vec::new, |good| write_rows(good, run, subjects));
+        let mut rows = good.map_or_default(|good| write_rows(good, run, subjects));
         let has_failed =
             |entry: &Entry| entry.request().is_some_and(|it| it.status.is_none_or(|it| it >= 400));
         let usual = good.iter().flat_map(|good| {

@@ -248,7 +248,7 @@ impl Coverage {
     pub(crate) fn describe(&self, took: Option<Duration>, is_verbose: bool) -> String {
         let Summary { single, possible, pairs, missed, simulated, requests, .. } = &self.summary;
         let hours = simulated.as_secs_f64() / 3600.0;
-        let took = took.map(|took| format!(" in {:.1} s", took.as_secs_f64())).unwrap_or_default();
+        let took = took.map_or_default(|took| format!(" in {:.1} s", took.as_secs_f64()));
         let result = match self.failed {
             0 => "no violation in".to_owned(),
             failed => format!("a violation in {failed} of"),

@@ -21,11 +21,11 @@ pub(crate) const GATEWAY: &str = "gateway";
 pub(crate) const SECOND_CONTROL_PLANE: &str = "control-plane-2";
 
 /// The duration of [`Fault::Partition`].
-pub(crate) const PARTITION: Duration = Duration::from_secs(120);
+pub(crate) const PARTITION: Duration = Duration::from_mins(2);
 /// The delay of [`Fault::DelayedWatch`].
 const WATCH_DELAY: Duration = Duration::from_secs(30);
 /// The delay of [`Fault::LaggingWatch`]: longer than `ExpectationsTimeout` in `pkg/controller` of Kubernetes.
-const WATCH_LAG: Duration = Duration::from_secs(360);
+const WATCH_LAG: Duration = Duration::from_mins(6);
 /// The pause of [`Fault::ApiserverRestart`].
 const APISERVER_RESTART: Duration = Duration::from_secs(5);
 /// The duration of the other faults. It is longer than the lease of a leader, usually 15 s.
@@ -33,13 +33,13 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// The time between the stop of a cache and the restart of the program in [`Fault::StaleCache`].
 const STALE_RESTART: Duration = Duration::from_secs(10);
 /// The time for which that fault waits for the next step of a user, and the time that the program has for this step.
-const STEP_WAIT: Duration = Duration::from_secs(120);
+const STEP_WAIT: Duration = Duration::from_mins(2);
 const STEP_WORK: Duration = Duration::from_secs(20);
 const TICK: Duration = Duration::from_secs(1);
 /// The duration of [`Fault::Downtime`].
-pub(crate) const DOWNTIME: Duration = Duration::from_secs(300);
+pub(crate) const DOWNTIME: Duration = Duration::from_mins(5);
 /// The duration of [`Fault::LostNode`]: the node counts as lost after 50 s, and its pods leave 300 s later.
-const NODE_LOSS: Duration = Duration::from_secs(420);
+const NODE_LOSS: Duration = Duration::from_mins(7);
 
 impl Fault {
     /// Returns how long a fault can keep a correct operator from acting.

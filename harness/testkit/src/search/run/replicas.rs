@@ -21,7 +21,7 @@ const RESTART: Duration = Duration::from_secs(1);
 /// The pause after a program ended by itself, doubled each time up to the maximum (kubelet:
 /// `backOffPeriod`, `MaxContainerBackOff`).
 const BACKOFF: Duration = Duration::from_secs(10);
-const BACKOFF_MAX: Duration = Duration::from_secs(300);
+const BACKOFF_MAX: Duration = Duration::from_mins(5);
 
 /// What a fault does to a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,7 +33,7 @@ pub(super) fn stalled_writes(all: &History, context: &Context) -> Option<String>
         Some(fault) => format!(" The last fault ended at {}.", clock(fault)),
         None => String::new(),
     };
-    let since = last_success.map(|at| format!(" since {}", clock(at))).unwrap_or_default();
+    let since = last_success.map_or_default(|at| format!(" since {}", clock(at)));
     Some(format!(
         "no write has succeeded{since} (attempts until {}: {}).{fault}",
         clock(until),

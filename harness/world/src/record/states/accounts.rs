@@ -88,7 +88,7 @@ impl Graph<'_> {
         let warm_up = records.misses.iter().rfind(|it| it.began < records.start());
         Account {
             start: outage.start,
-            journey: outage.journeys.first().map(|it| it.name.clone()).unwrap_or_default(),
+            journey: outage.journeys.first().map_or_default(|it| it.name.clone()),
             is_from_warm_up: outage.start as f64 <= records.start()
                 && warm_up
                     .zip(own.first())

@@ -58,7 +58,7 @@ impl Run<'_> {
     pub(super) fn ejections(&self, miss: &Miss, causes: &[Id]) -> Vec<Id> {
         let is_overloaded = causes.iter().any(|id| self.facts[*id].kind == Kind::Overloaded);
         let hop = miss.hop.as_ref().filter(|hop| is_overloaded && hop.blocker.is_some());
-        hop.map(|hop| self.at_caller(Kind::PodsEjected, hop)).unwrap_or_default()
+        hop.map_or_default(|hop| self.at_caller(Kind::PodsEjected, hop))
     }
 
     /// Gives each breaker and each ejection the causes of the failed requests that led to it.

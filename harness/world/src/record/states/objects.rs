@@ -127,7 +127,7 @@ impl PodState {
             image: text(waiting, "/image").to_owned(),
             reason: text(why, "/reason").to_owned(),
             message: text(why, "/message").to_owned(),
-            exit: ended.map_or(String::new(), |it| format!("exit code {}", it["exitCode"])),
+            exit: ended.map_or_default(|it| format!("exit code {}", it["exitCode"])),
             restarts: all().filter_map(|it| it["restartCount"].as_u64()).sum(),
         }
     }
@@ -393,7 +393,7 @@ fn has_all_pods(workload: &Value) -> bool {
 fn service_of(pod: &Value, scenario: &Scenario) -> String {
     let owner = accessors::controller(pod).map_or(accessors::name(pod), |it| text(it, "/name"));
     let hash = format!("-{}", text(pod, "/metadata/labels/pod-template-hash"));
-    let name = owner.strip_suffix(&hash).unwrap_or(owner);
+    let name = owner.trim_suffix(&hash);
     let mut known = scenario.manifests.workloads.iter();
     let known = known.find(|it| it.name == name && it.namespace == accessors::namespace(pod));
     let label = pod["metadata"]["labels"]["app"].as_str().filter(|_| !scenario.manifests.is_given);

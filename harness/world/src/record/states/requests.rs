@@ -87,13 +87,13 @@ impl Run<'_> {
             }
             _ if is_api => self.at_api(call),
             (FailureKind::BreakerOpen, _) => {
-                hop.map(|it| self.at_caller(Kind::BreakerOpen, it)).unwrap_or_default()
+                hop.map_or_default(|it| self.at_caller(Kind::BreakerOpen, it))
             }
             (FailureKind::AllEjected, _) => {
-                hop.map(|it| self.at_caller(Kind::PodsEjected, it)).unwrap_or_default()
+                hop.map_or_default(|it| self.at_caller(Kind::PodsEjected, it))
             }
             (FailureKind::Handshake, _) => {
-                hop.map(|it| self.failed_handshake(it, call.pod, period)).unwrap_or_default()
+                hop.map_or_default(|it| self.failed_handshake(it, call.pod, period))
             }
             (FailureKind::PolicyDrop, _) => self.dropped(call),
             (FailureKind::ClosedTargetPort, _) => self.closed_port(call),
@@ -107,7 +107,7 @@ impl Run<'_> {
             (FailureKind::StaleRoute, _) => {
                 let is_holder = |it: &Fact| is_caller(it) || it.subject == call.caller.1;
                 let frozen = self.facts.find(&[Kind::RoutesFrozen], period, is_holder);
-                [frozen, call.pod.map(|n| self.at_pod(n, call)).unwrap_or_default()].concat()
+                [frozen, call.pod.map_or_default(|n| self.at_pod(n, call))].concat()
             }
             (FailureKind::NxDomain, _) => Vec::new(),
             _ if is_lookup => self.on_the_way(call).otherwise(|| {
@@ -155,7 +155,7 @@ impl Run<'_> {
             // The pod has responded.
             own.clear();
         }
-        let slowdown = own.last().map(|n| self.slowdown(miss, *n)).unwrap_or_default();
+        let slowdown = own.last().map_or_default(|n| self.slowdown(miss, *n));
         let silent = Vec::from_iter(own.into_iter().flat_map(|n| self.at_pod(n, call)));
         silent.otherwise(|| self.behind_proxy(miss, call)).otherwise(|| {
             let states = self.facts.find(&[Kind::Overloaded, Kind::ApiLost], call.period, |it| {
@@ -340,7 +340,7 @@ impl Run<'_> {
         let source = platform.profile(caller).routes_from.or_else(of_nodes);
         // A source with a source of its own does not read the API.
         let source = source.filter(|it| platform.profile(it).routes_from.is_none());
-        let mut own = source.map(|it| self.pods_of(&it)).unwrap_or_default();
+        let mut own = source.map_or_default(|it| self.pods_of(&it));
         own.retain(|n| pods[*n].at(at).is_some_and(|it| it.is_endpoint()));
         if_all(
             own.into_iter()

@@ -153,7 +153,7 @@ impl<'r> Trace<'r> {
 
     fn stay(self, env: Option<&Env>, timeout: impl FnOnce() -> Failure) {
         self.change(|way| {
-            let machine = env.map_or(String::new(), |env| env.identity().machine.clone());
+            let machine = env.map_or_default(|env| env.identity().machine.clone());
             way.stays.push((Instant::now(), (timeout(), machine)));
             (way.failure, way.kind) = (None, FailureKind::Other);
         });
@@ -328,7 +328,7 @@ impl<'r> Trace<'r> {
         if is_answered && journey.is_in_time(from.elapsed()) {
             return None;
         }
-        let hops = way.as_mut().map(|way| std::mem::take(&mut way.hops)).unwrap_or_default();
+        let hops = way.as_mut().map_or_default(|way| std::mem::take(&mut way.hops));
         let mut kind = way.as_ref().map_or(FailureKind::ErrorResponse, |way| way.kind);
         let found = way.and_then(|way| match is_answered {
             true => way.slowest(from),

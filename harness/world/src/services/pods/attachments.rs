@@ -33,7 +33,7 @@ const CONTROLLER: &str = "attachdetach-controller";
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// `ReconcilerLoopPeriod` and `ReconcilerMaxWaitForUnmountDuration`.
 const LOOP_PERIOD: Duration = Duration::from_millis(100);
-const UNMOUNT_WAIT_MAX: Duration = Duration::from_secs(6 * 60);
+const UNMOUNT_WAIT_MAX: Duration = Duration::from_mins(6);
 /// `quarantineTime` in `pkg/controller/podgc`.
 const QUARANTINE: Duration = Duration::from_secs(40);
 /// The sources of a PersistentVolume that are disks, besides `csi`.

@@ -46,7 +46,7 @@ fn main_service<'a>(scenario: &'a Scenario, pod: &'a Value) -> &'a str {
 fn workload_of(pod: &Value) -> &str {
     let owner = accessors::controller(pod).map_or(accessors::name(pod), |it| text(it, "/name"));
     let hash = format!("-{}", text(pod, "/metadata/labels/pod-template-hash"));
-    owner.strip_suffix(&hash).unwrap_or(owner)
+    owner.trim_suffix(&hash)
 }
 
 /// Returns the CPU in thousandths of a core and the memory in bytes of `requests` or `limits`.
@@ -130,8 +130,7 @@ impl NodeModel {
         let mut spec =
             self.images.spec(&self.worker, &service, profile, text(&container, "/image"));
         spec.pod_ip = Some(ip);
-        spec.called_ports =
-            spec.routes.as_ref().map(|routes| routes.called_ports(&pod)).unwrap_or_default();
+        spec.called_ports = spec.routes.as_ref().map_or_default(|routes| routes.called_ports(&pod));
         let port = spec
             .routes
             .as_ref()

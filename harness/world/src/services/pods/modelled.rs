@@ -149,7 +149,7 @@ impl Run {
         let (reply, answer) = oneshot::channel();
         let is_sent = self.serving().is_some() && self.jobs.send((job, reply)).is_ok();
         Box::pin(async move {
-            is_sent.then_some(()).ok_or(REFUSED)?;
+            is_sent.ok_or(REFUSED)?;
             answer.await.unwrap_or(Err("connection reset by peer".to_owned()))
         })
     }

@@ -62,7 +62,7 @@ fn check(response: &[u8], is_right: impl Fn(Ipv4Addr) -> bool) -> Result<(), Loo
     if addresses.is_empty() {
         return Err(LookupError::NoAddress);
     }
-    addresses.into_iter().any(is_right).then_some(()).ok_or(LookupError::WrongAddress)
+    addresses.into_iter().any(is_right).ok_or(LookupError::WrongAddress)
 }
 
 #[cfg(test)]

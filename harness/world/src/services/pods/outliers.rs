@@ -16,7 +16,7 @@ use crate::services::network::routes::Balancer;
 /// Envoy's `interval`. Pods return only at its ticks, and each tick without an ejection forgives one.
 const SWEEP: Duration = Duration::from_secs(10);
 /// Envoy's `max_ejection_time`.
-const LONGEST: Duration = Duration::from_secs(300);
+const LONGEST: Duration = Duration::from_mins(5);
 
 pub struct Outliers {
     max_failures: u32,

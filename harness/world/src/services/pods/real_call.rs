@@ -90,7 +90,7 @@ impl RealCall<'_> {
 fn describe(answer: &Answer) -> String {
     let (code, name) = (answer.status.as_str(), answer.status.canonical_reason().unwrap_or(""));
     let body = std::str::from_utf8(&answer.body).unwrap_or_default().trim();
-    let body = body.strip_prefix(code).unwrap_or(body).trim_start();
+    let body = body.trim_prefix(code).trim_start();
     let is_phrase = (1..=QUOTE_BYTES_MAX).contains(&body.len())
         && body.chars().all(|it| it.is_ascii_alphabetic() || " ,.-'".contains(it));
     let status = format!("{code} {name}").trim_end().to_owned();

@@ -68,7 +68,7 @@ pub fn rule_for(scenario: &Scenario, ingress: &Value, service: &str) -> Option<[
             let literal = path.split(['(', '[', '*', '?', '+', '$', '\\', '{']).next();
             path = literal.unwrap_or_default().trim_end_matches('.');
         }
-        let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
+        let path = format!("/{}", path.trim_prefix('/'));
         Some([text(rule, "/host").replace('*', "www"), path])
     });
     let is_default = text(ingress, "/spec/defaultBackend/service/name") == name;

@@ -100,7 +100,7 @@ impl Resolver {
                 }
             };
             let routes = self.container.routes.as_ref();
-            let kind = routes.map(|it| it.failure_kind(dns, to.ip())).unwrap_or_default();
+            let kind = routes.map_or_default(|it| it.failure_kind(dns, to.ip()));
             trace.classify(kind);
             let real = routes.and_then(|it| it.real_pod(dns, to.ip()));
             let result = match real {

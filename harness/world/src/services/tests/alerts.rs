@@ -24,7 +24,7 @@ fn alert_fires_for_a_failing_journey_and_resolves_after_recovery() {
     let report = run(machines(1), |world| async move {
         let bank = Bank::start(world, true);
         let _doors = bank.start_clients();
-        sleep(Duration::from_secs(120)).await;
+        sleep(Duration::from_mins(2)).await;
         assert_eq!(firing(&bank).await, [""; 0]);
         bank.kill("ledger");
         sleep(Duration::from_secs(60)).await;
@@ -46,7 +46,7 @@ fn health_check_alert_fires_alone_if_the_edge_service_is_down() {
     run(machines(2), |world| async move {
         let bank = Bank::start(world, true);
         let _doors = bank.start_clients();
-        sleep(Duration::from_secs(120)).await;
+        sleep(Duration::from_mins(2)).await;
         bank.kill("edge");
         sleep(Duration::from_secs(90)).await;
         assert_eq!(firing(&bank).await, ["health-check"]);

@@ -194,7 +194,7 @@ async fn proxy(env: Env, routes: BTreeMap<String, SocketAddr>) -> Result<(), Str
     serve(&tasks, listener, move |sent| {
         let (client, to) = (client.clone(), routes[&sent.host]);
         async move {
-            let within = Duration::from_secs(3600);
+            let within = Duration::from_hours(1);
             let (host, path) = (sent.host.as_str(), sent.path.as_str());
             let outgoing =
                 OutgoingRequest { method: sent.method, to, host, path, body: sent.body, within };

@@ -72,7 +72,7 @@ impl FaultInjector {
                 let _ = delay.send(waited);
                 return Some(injector);
             };
-            let why = failures.get(name).map_or(String::new(), |it| format!("; {it}"));
+            let why = failures.get(name).map_or_default(|it| format!("; {it}"));
             let why = format!("no machine has the role {name}{why}");
             // The result of the step, if the scenario ends while it waits.
             tracing::info!(kind = ROLE_VACANT, why, "{why}");

@@ -62,7 +62,7 @@ impl FaultInjector {
             ResolvedTarget::NodeOf(service) => names(self.busiest(&service, |host| &host.name)),
             ResolvedTarget::ZoneOf(service) => {
                 let host = self.busiest(&service, |host| &host.zone);
-                host.map(|host| all_of(&host.zone)).unwrap_or_default()
+                host.map_or_default(|host| all_of(&host.zone))
             }
             ResolvedTarget::Holder(lease) => self.select(self.holder(&lease)),
             ResolvedTarget::AllMasters => of_kind("master"),
@@ -80,7 +80,7 @@ impl FaultInjector {
             ResolvedTarget::Zone(zone) => all_of(&zone),
             ResolvedTarget::LargestZone => {
                 let fullest = self.zones.iter().rev().max_by_key(|zone| members_of(zone));
-                fullest.map(|zone| all_of(zone)).unwrap_or_default()
+                fullest.map_or_default(|zone| all_of(zone))
             }
             ResolvedTarget::Machine(kind, n) => names(one(kind, n)),
             ResolvedTarget::Machines(kind, first, last) => {

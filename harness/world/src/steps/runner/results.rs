@@ -68,7 +68,7 @@ fn volume_wait<'e>(
     scenario: &Scenario,
 ) -> Option<&'e String> {
     let workload = action.service().and_then(|service| scenario.manifests.workload(service));
-    let prefix = workload.map(|own| format!("{}/{}-", own.namespace, own.name)).unwrap_or_default();
+    let prefix = workload.map_or_default(|own| format!("{}/{}-", own.namespace, own.name));
     let mut waits = events.iter().filter(|event| {
         event.kind == POD_MOUNT_FAILED
             && event.fields.contains_key("attached_to")

@@ -27,7 +27,7 @@ const TICK: Duration = Duration::from_secs(1);
 /// A rule without `times` is stopped at so many activations for one item within [`LOOP_WINDOW`], or for all items
 /// within a run.
 const LOOP_ACTIVATIONS_MAX: usize = 30;
-const LOOP_WINDOW: Duration = Duration::from_secs(600);
+const LOOP_WINDOW: Duration = Duration::from_mins(10);
 const ACTIVATIONS_MAX: usize = 2_000;
 /// The number of changes that are undone in search of a trigger. Each costs one evaluation.
 const UNDONE_MAX: usize = 32;

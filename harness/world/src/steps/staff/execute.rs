@@ -17,7 +17,7 @@ use harness_scenario::platform::{ControlPlane, Schema};
 use harness_scenario::{Action, ChangeAction, RolloutMode, Step};
 
 /// How long pods may take to start.
-pub(super) const DEPLOY_MAX: Duration = Duration::from_secs(1200);
+pub(super) const DEPLOY_MAX: Duration = Duration::from_mins(20);
 /// The pause between two checks whether pods run.
 pub(super) const POLL: Duration = Duration::from_secs(5);
 

@@ -15,7 +15,7 @@ use harness_scenario::outcome::Evidence;
 use harness_scenario::{Journey, Symptom};
 
 /// The age from which a pending pod is a symptom.
-const POD_START_MAX: Duration = Duration::from_secs(120);
+const POD_START_MAX: Duration = Duration::from_mins(2);
 
 impl ClusterStaff {
     /// The evidence of a symptom; empty if there is none.

@@ -18,7 +18,7 @@ use crate::base::retry::{RETRY_LIMIT, given_up, retry};
 use crate::base::wording::info_with_detail;
 
 /// Helm's default `--timeout`.
-const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
+const HOOK_TIMEOUT: Duration = Duration::from_mins(5);
 const HOOK_POLL: Duration = Duration::from_secs(1);
 /// Unlike an engineer, a pipeline does not wait until a quota or a policy allows an object.
 const REJECTIONS: [u16; 5] = [400, 403, 413, 415, 422];

@@ -15,8 +15,8 @@ use harness_scenario::{RolloutMode, Symptom};
 /// How long a canary may take to start, and how long it is watched. Both are assumptions: several
 /// times the usual start time, and longer than a proxy needs to report a failing service discovery
 /// (10 s or less).
-const CANARY_START_MAX: Duration = Duration::from_secs(180);
-const CANARY_WATCH: Duration = Duration::from_secs(120);
+const CANARY_START_MAX: Duration = Duration::from_mins(3);
+const CANARY_WATCH: Duration = Duration::from_mins(2);
 
 impl ClusterStaff {
     /// Restarts the proxies in the order of `kubectl get pods`: by name, which ends randomly.

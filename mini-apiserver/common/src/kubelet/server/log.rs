@@ -34,7 +34,7 @@ pub(super) fn answer(call: &Call) -> Result<Response, Refusal> {
     let format = move |(at, line): (WallTime, Vec<u8>)| {
         let is_wanted = at >= since && age.is_none_or(|age| now.since(at) <= age);
         let time = jiff::Timestamp::from_nanosecond(at.0.into()).ok().filter(|_| has_times);
-        let prefix = time.map_or(String::new(), |time| format!("{time:.9} "));
+        let prefix = time.map_or_default(|time| format!("{time:.9} "));
         is_wanted.then(|| [prefix.into_bytes(), line].concat())
     };
     let state = (log, first, number("limitBytes").map_or(usize::MAX, |it| it as usize), false);

@@ -105,7 +105,7 @@ pub fn check_namespace(
     let is_news =
         |new: &Policy| before.is_none_or(|old| old.minor != new.minor || old.level < new.level);
     let changed = policy(new, "enforce").filter(is_news);
-    Ok(changed.map(|policy| existing(server, namespace, policy)).unwrap_or_default())
+    Ok(changed.map_or_default(|policy| existing(server, namespace, policy)))
 }
 
 /// Describes the pods of a namespace that violate a level.

@@ -37,10 +37,7 @@ pub fn authorize(server: &Server, user: &User, action: &Attributes) -> Decision 
             let all = bindings(server, user, &action.namespace);
             match all.iter().find(|it| it.rules().iter().any(|rule| rbac::allows(rule, action))) {
                 Some(bound) => (true, describe_grant(bound)),
-                None => (
-                    false,
-                    describe_missing(&all).map(|it| format!("RBAC: {it}")).unwrap_or_default(),
-                ),
+                None => (false, describe_missing(&all).map_or_default(|it| format!("RBAC: {it}"))),
             }
         }
     };

@@ -52,7 +52,7 @@ pub async fn impersonate(
 
 fn read(headers: &HeaderMap) -> User {
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-    let first = |name: &str| headers.get(name).map(text).unwrap_or_default();
+    let first = |name: &str| headers.get(name).map_or_default(text);
     let mut user = User {
         name: first("impersonate-user"),
         uid: first("impersonate-uid"),

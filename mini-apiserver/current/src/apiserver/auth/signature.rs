@@ -112,8 +112,7 @@ fn to_web_key(key: &SubjectPublicKeyInfo<'_>) -> Option<Value> {
     let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
     let mut web_key = match key.parsed().ok()? {
         PublicKey::RSA(key) => {
-            let [n, e] =
-                [key.modulus, key.exponent].map(|it| encode(it.strip_prefix(&[0]).unwrap_or(it)));
+            let [n, e] = [key.modulus, key.exponent].map(|it| encode(it.trim_prefix(&[0])));
             json!({ "kty": "RSA", "alg": "RS256", "n": n, "e": e })
         }
         PublicKey::EC(point) => {

@@ -104,7 +104,7 @@ fn restore_metadata(original: &mut Value, new: &mut Value) -> Result<(), String>
     let Value::Object(mut changed) = new["metadata"].take() else {
         return Err("missing metadata in converted object".to_string());
     };
-    let mut metadata = original["metadata"].as_object_mut().map(std::mem::take).unwrap_or_default();
+    let mut metadata = original["metadata"].as_object_mut().map_or_default(std::mem::take);
     for field in ["labels", "annotations"] {
         let before = metadata.remove(field);
         let Some(entries) = changed.remove(field).filter(|entries| !entries.is_null()) else {

@@ -158,6 +158,6 @@ fn find(server: &Server, plural: &str, namespace: &str, name: &str) -> Option<Ar
 
 fn list(server: &Server, group: &str, plural: &str, namespace: &str) -> Vec<Arc<Stored>> {
     let prefix = server.catalog().find(group, "v1", plural).map(|it| it.prefix(namespace));
-    let objects = prefix.map(|prefix| server.cache.list(&prefix).0).unwrap_or_default();
+    let objects = prefix.map_or_default(|prefix| server.cache.list(&prefix).0);
     objects.into_iter().map(|(_, object)| object).collect()
 }

@@ -111,7 +111,7 @@ pub struct Token {
 impl Token {
     /// Creates a token for the objects after `key`.
     pub fn after(revision: i64, prefix: &str, key: &str) -> Self {
-        let start = format!("/{}\0", key.strip_prefix(prefix).unwrap_or(key));
+        let start = format!("/{}\0", key.trim_prefix(prefix));
         Token { v: "meta.k8s.io/v1".to_string(), rv: revision, start }
     }
 

@@ -107,7 +107,7 @@ fn condition(status: &str, reason: &str, message: &str, generation: &Value) -> V
 
 /// Returns the conditions with a new one, which keeps the time of its last transition.
 fn conditions(before: &Value, mut new: Value, now: Timestamp) -> Value {
-    let before = before.as_array().map(Vec::as_slice).unwrap_or_default();
+    let before = before.as_array().map_or_default(Vec::as_slice);
     let old = before.iter().find(|condition| condition["type"] == new["type"]);
     new["lastTransitionTime"] = match old.filter(|old| old["status"] == new["status"]) {
         Some(old) => old["lastTransitionTime"].clone(),
@@ -163,7 +163,7 @@ mod tests {
             (&json!(1), &json!(0))
         );
         assert_eq!(status["disruptedPods"], json!({ "pod-0": "1970-01-01T00:00:00Z" }));
-        assert_eq!(wait, Some(Duration::from_secs(120)));
+        assert_eq!(wait, Some(Duration::from_mins(2)));
         let later = Timestamp::from_second(121).expect("a time");
         assert_eq!(compute(&budget, &pods(2, 0), 0, later).0["disruptionsAllowed"], 1);
     }

@@ -34,7 +34,7 @@ fn parse(text: &str, is_normalized: bool) -> Result<Version, String> {
 
 /// Removes `v` and leading zeros, and adds missing numbers.
 fn normalize(text: &str) -> Result<String, String> {
-    let text = text.strip_prefix('v').unwrap_or(text);
+    let text = text.trim_prefix('v');
     let mut parts: Vec<String> = text.splitn(3, '.').map(without_zeros).collect();
     if parts.len() < 3 && parts[parts.len() - 1].contains(['+', '-']) {
         return Err("short version cannot contain PreRelease/Build meta data".to_string());

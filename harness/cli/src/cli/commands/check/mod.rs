@@ -34,7 +34,7 @@ pub fn check(args: &CheckArgs) -> Result<u8, CliError> {
         .collect();
     let assumed =
         scenario.describe_assumed_versions().filter(|_| !scenario.has_real_etcd(settings));
-    let assumed = assumed.map_or(String::new(), |assumed| format!("  {assumed}\n"));
+    let assumed = assumed.map_or_default(|assumed| format!("  {assumed}\n"));
     let cost = RunCost::of(&request);
     let summary = serde_json::json!({
         "scenario": scenario.name,

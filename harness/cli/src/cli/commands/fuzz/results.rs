@@ -73,7 +73,7 @@ impl Results {
     fn report(&self, searches: &[Search], stopped_by: Option<&str>) -> Result<(), CliError> {
         self.bar.finish_and_clear();
         let count = format!("{} of {} schedules", searches.len(), self.planned);
-        let notice = stopped_by.map_or_else(String::new, |cause| {
+        let notice = stopped_by.map_or_default(|cause| {
             format!("stopped by {cause} after {count}; the same command continues the search\n")
                 + &describe_unshrunk(self.shrinking.lock().clone(), searches)
         });

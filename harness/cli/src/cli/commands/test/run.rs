@@ -28,7 +28,7 @@ use crate::cli::value_parsers::Shard;
 use crate::cli::{guard, output, release_hint, request};
 
 const CONFIG: &str = "anatomy.toml";
-const WORKER_TIMEOUT: Duration = Duration::from_secs(3600);
+const WORKER_TIMEOUT: Duration = Duration::from_hours(1);
 /// The seconds before the second line of progress, if standard error is no terminal, and between later ones.
 const FIRST_INTERVAL: f64 = 5.0;
 const INTERVAL: f64 = 10.0;
@@ -77,7 +77,7 @@ pub fn run(args: &TestArgs, words: Vec<String>) -> Result<u8, CliError> {
     test.describe_controllers().inspect(|line| output::print_message(&format!("{line}\n")));
     let outputs = Outputs {
         paths: [args.json.clone(), args.junit.clone(), args.html.clone()],
-        name: settings.title() + &args.shard.map(|it| format!(", shard {it}")).unwrap_or_default(),
+        name: settings.title() + &args.shard.map_or_default(|it| format!(", shard {it}")),
         is_report_replaced,
         has_cache: settings.cache.is_some(),
         clock: Arc::new(Clock::start()),

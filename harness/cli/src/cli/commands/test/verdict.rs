@@ -206,7 +206,7 @@ impl Finding {
         });
         let timeline =
             has_all_requests.then(|| failure.timeline(false)).filter(|it| !it.is_empty());
-        let timeline = timeline.map(|timeline| timeline + "\n").unwrap_or_default();
+        let timeline = timeline.map_or_default(|timeline| timeline + "\n");
         Finding {
             check: failure.check().to_owned(),
             title: failure.title().to_owned(),

@@ -171,7 +171,7 @@ impl Centre {
         let answer = self.client.send(outgoing).await;
         trace.called(from, &answer);
         let answer = answer.map_err(|e| e.to_string())?;
-        (answer.status == StatusCode::OK).then_some(()).ok_or_else(|| answer.status.to_string())
+        (answer.status == StatusCode::OK).ok_or_else(|| answer.status.to_string())
     }
 
     /// Updates the circuit breaker and logs its changes.

@@ -180,8 +180,7 @@ impl Target {
     async fn get(&self, spec: &Value, is_secure: bool, agent: &'static str) -> Result<u16, String> {
         let address = self.address(spec)?;
         let (scheme, path) = (if is_secure { "https" } else { "http" }, text(spec, "/path"));
-        let mut url =
-            parse_url(&format!("{scheme}://{address}/{}", path.strip_prefix('/').unwrap_or(path)))?;
+        let mut url = parse_url(&format!("{scheme}://{address}/{}", path.trim_prefix('/')))?;
         for _ in 0..REQUESTS_MAX {
             let answer = self.request(spec, address.ip(), &url, agent).await;
             let (status, location) = answer.map_err(|why| format!("Get \"{url}\": {why}"))?;

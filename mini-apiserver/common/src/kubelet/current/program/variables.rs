@@ -96,7 +96,7 @@ pub(super) fn expand<'a>(mut text: &str, value: impl Fn(&str) -> Option<&'a Stri
             }
             None => {
                 expanded.push('$');
-                text = after.strip_prefix('$').unwrap_or(after);
+                text = after.trim_prefix('$');
             }
         }
     }

@@ -24,7 +24,7 @@ use crate::rest_client::accessors::{self, items, text};
 pub(in super::super) const SYNC_PERIOD: Duration = Duration::from_secs(60);
 /// The share of its lifetime after which a token is replaced, and the longest time for which one is used.
 const TOKEN_USE: f64 = 0.8;
-const TOKEN_USE_MAX: Duration = Duration::from_secs(24 * 3600);
+const TOKEN_USE_MAX: Duration = Duration::from_hours(24);
 const DEFAULT_MODE: u64 = 0o644;
 /// The bits that `fsGroup` adds to the mode of each file.
 const GROUP_MODE: u32 = 0o440;

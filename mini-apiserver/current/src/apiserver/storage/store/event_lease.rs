@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 const PREFIX: &str = "/registry/events/";
 /// `--event-ttl`.
-const LIFETIME: Duration = Duration::from_secs(3600);
+const LIFETIME: Duration = Duration::from_hours(1);
 /// `--lease-reuse-duration-seconds`.
 const REUSE: Duration = Duration::from_secs(60);
 
