@@ -21,6 +21,15 @@ use crate::state::{config, world};
 const SHOWN_MAX: usize = 10_000;
 /// A custom tree may offer known values for ever.
 const STEPS_MAX: usize = 100_000;
+/// The letters that `Debug` prints differently since Rust 1.98 and 1.99, with the text that pins have hashed.
+const RESPELLED: [(&str, &str); 6] = [
+    (r"\u{115f}", "\u{115f}"),
+    (r"\u{1160}", "\u{1160}"),
+    (r"\u{3164}", "\u{3164}"),
+    (r"\u{ffa0}", "\u{ffa0}"),
+    ("\u{ff9e}", r"\u{ff9e}"),
+    ("\u{ff9f}", r"\u{ff9f}"),
+];
 
 #[track_caller]
 pub(crate) fn draw<S: Strategy>(name: &str, strategy: S) -> S::Value {
@@ -79,6 +88,8 @@ fn follow(tree: &mut impl ValueTree, verdicts: &[bool]) -> bool {
 ///
 /// The entries between braces are sorted, because a `HashMap` prints them in any order.
 fn checksum(text: &str) -> u32 {
+    let text =
+        RESPELLED.iter().fold(text.to_owned(), |text, (now, pinned)| text.replace(now, pinned));
     // The entries of each open bracket. The last entry is still growing.
     let mut open = vec![vec![String::new()]];
     for letter in text.chars() {
@@ -104,6 +115,17 @@ fn checksum(text: &str) -> u32 {
         *open.last_mut().and_then(|list| list.last_mut()).expect("a list has an entry") += &piece;
     }
     derive(0, &open.concat().join(",")) as u32
+}
+
+/// The checksums are those of release 0.7.0 on Rust 1.95.
+#[test]
+fn checksum_of_a_text_does_not_depend_on_the_compiler() {
+    let texts =
+        ["a\u{115f}\u{1160}", "\u{3164}, \u{ffa0}", "ｶ\u{ff9e}ﾊ\u{ff9f}", "é\u{301}\n\u{200b}"];
+    assert_eq!(
+        texts.map(|text| checksum(&format!("{text:?}"))),
+        [0x88e897c1, 0x08f65834, 0x09b899f6, 0x4fdca569]
+    );
 }
 
 #[test]
