@@ -113,11 +113,9 @@ func (c *controller) writeStatus(ctx context.Context, widget *unstructured.Unstr
 func (c *controller) writeConfigMap(ctx context.Context, key string, widget *unstructured.Unstructured) error {
 	color, _, _ := unstructured.NestedString(widget.Object, "spec", "color")
 	wanted := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{
-			Name:            widget.GetName(),
-			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(widget, widget.GroupVersionKind())},
-		},
-		Data: map[string]string{"color": color},
+		Name:            widget.GetName(),
+		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(widget, widget.GroupVersionKind())},
+		Data:            map[string]string{"color": color},
 	}
 	spec, _, _ := unstructured.NestedMap(widget.Object, "spec")
 	for name, value := range spec {

@@ -148,7 +148,7 @@ func ticks() {
 // readings counts the readings of the wall clock that are not later than the one before, around a sleep.
 func readings() {
 	var last, stale int64
-	for n := 0; n < 6000; n++ {
+	for n := range 6000 {
 		if n == 3000 {
 			time.Sleep(time.Millisecond)
 		}

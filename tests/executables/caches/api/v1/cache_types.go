@@ -32,15 +32,15 @@ type CacheStatus struct {
 // Cache is a group of Redis servers.
 type Cache struct {
 	metav1.TypeMeta   `json:",inline"`
-	metav1.ObjectMeta `json:"metadata,omitempty"`
+	metav1.ObjectMeta `json:"metadata"`
 	Spec              CacheSpec   `json:"spec"`
-	Status            CacheStatus `json:"status,omitempty"`
+	Status            CacheStatus `json:"status"`
 }
 
 // CacheList is a list of them.
 type CacheList struct {
 	metav1.TypeMeta `json:",inline"`
-	metav1.ListMeta `json:"metadata,omitempty"`
+	metav1.ListMeta `json:"metadata"`
 	Items           []Cache `json:"items"`
 }
 
