@@ -12,7 +12,7 @@ async fn bank(ledger: Arc<Mutex<Vec<String>>>) -> std::io::Result<()> {
 }
 
 async fn pay(order: &'static str) -> reqwest::Result<()> {
-    let client = crate::http_client().timeout(Duration::from_secs(2)).build()?;
+    let client = reqwest::Client::builder().timeout(Duration::from_secs(2)).build()?;
     while let Err(error) = client.post("http://bank/charge").body(order).send().await {
         tracing::warn!(%error, "retrying");
         sleep(Duration::from_secs(1)).await;

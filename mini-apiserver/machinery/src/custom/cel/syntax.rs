@@ -1,7 +1,7 @@
 //! Parses expressions, within the limits of cel-go's parser.
 //!
-//! The parser of the crate limits the nesting of brackets, but recurses for each link of a chain such
-//! as `1+1+1` or `a.b.c`. It therefore gets a stack for the longest chain that the text can contain.
+//! The parser of the crate checks the length of a chain such as `1+1+1` or `a.b.c` only after it has built its
+//! tree. It gets a stack for the longest chain and the deepest nesting that the text can contain.
 
 use std::thread::{Builder, scope};
 
@@ -22,6 +22,8 @@ const LINKS_MAX: usize = 10_000;
 const STACK_BYTES: usize = 32 << 20;
 /// The stack for each link of a chain.
 const LINK_STACK_BYTES: usize = 16 << 10;
+/// The stack for each level of brackets or conditions. A build without optimisation needs up to half of it.
+const LEVEL_STACK_BYTES: usize = 512 << 10;
 /// The number of syntax errors in a message.
 const ERRORS_MAX: usize = 30;
 /// The length of a text that errors quote, in bytes.
@@ -63,7 +65,8 @@ pub fn parse<T: Send, U: Send>(
         false => Ok(()),
     };
     let parse = || {
-        let parsed = ENV.parser().parse_with_source_info(text);
+        let parsed =
+            ENV.parser().max_recursion_depth(DEPTH_MAX as u16).parse_with_source_info(text);
         let (mut expression, source) = parsed.map_err(|errors| describe(errors, text))?;
         check_depth(&mut expression)?;
         let checked = check(&expression).map_err(|errors| locate(errors, &source))?;
@@ -71,7 +74,8 @@ pub fn parse<T: Send, U: Send>(
         check_depth(&mut expression)?;
         Ok((finish(expression), checked))
     };
-    with_stack(links * LINK_STACK_BYTES, parse)?
+    let levels = text.matches(['(', '[', '{', '?']).count().min(DEPTH_MAX);
+    with_stack(links * LINK_STACK_BYTES + levels * LEVEL_STACK_BYTES, parse)?
 }
 
 fn describe(mut errors: ParseErrors, text: &str) -> String {

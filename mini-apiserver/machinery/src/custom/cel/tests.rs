@@ -109,11 +109,12 @@ fn invalid_arguments_have_the_errors_of_kubernetes() {
 fn expression_beyond_a_limit_of_the_parser_is_refused() {
     let chain = |link: &str, count| format!("self{}", link.repeat(count));
     for (text, error) in [
-        (chain("+1", 8000), "max recursion depth exceeded"),
-        (chain(".a", 9999), "max recursion depth exceeded"),
-        (chain("[0]", 2000), "max recursion depth exceeded"),
-        (chain(" in x", 2000), "max recursion depth exceeded"),
-        (chain(".all(i,v,v)", 2000), "max recursion depth exceeded"),
+        (chain("+1", 250), "max recursion depth exceeded"),
+        (chain("+1", 8000), "Recursion limit"),
+        (chain(".a", 9999), "Recursion limit"),
+        (chain("[0]", 2000), "Recursion limit"),
+        (chain(" in x", 2000), "Recursion limit"),
+        (chain(".all(i,v,v)", 2000), "Recursion limit"),
         (chain("+1", 40_000), "more than 10000 operators"),
         (chain("+1", 500_000), "code point size exceeds limit"),
         (format!("{}1{}", "(".repeat(5000), ")".repeat(5000)), "Recursion limit"),
@@ -132,6 +133,8 @@ fn longest_chains_are_evaluated_on_a_small_stack() {
         for count in [14, 245] {
             assert_eq!(evaluate(&format!("0{}", "+1".repeat(count))), Ok(Cel::Int(count as i64)));
             assert_eq!(evaluate(&format!("'a'{}", ".trim()".repeat(count))), Ok(Cel::from("a")));
+            let nested = format!("{}1{}", "(".repeat(count), ")".repeat(count));
+            assert_eq!(evaluate(&nested), Ok(Cel::Int(1)));
         }
         assert_eq!(evaluate(&format!("true{}", " && 1 < 2".repeat(1000))), Ok(Cel::Bool(true)));
     };
