@@ -8,11 +8,11 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
 
-/// Requests a page from a server whose certificate is valid from 2024.
+/// Requests a page from a server whose certificate is valid only after the default date.
 async fn request(sim: Sim) -> Result<u16> {
     let key = rcgen::KeyPair::generate()?;
     let mut params = rcgen::CertificateParams::new(["web".into()])?;
-    params.not_before = rcgen::date_time_ymd(2024, 1, 1);
+    params.not_before = rcgen::date_time_ymd(2030, 1, 1);
     let certificate = params.self_signed(&key)?.der().clone();
     let root = reqwest::Certificate::from_der(&certificate)?;
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
@@ -33,8 +33,8 @@ async fn request(sim: Sim) -> Result<u16> {
 }
 
 #[test]
-fn recent_certificate_needs_a_start_date() {
+fn later_certificate_needs_a_start_date() {
     let failure = sim().try_run(request).unwrap_err();
     assert!(failure.message.contains("NotValidYet"), "{failure}");
-    assert_eq!(sim().start_date("2026-06-01").sweep(0..2, request)[0].value, 204);
+    assert_eq!(sim().start_date("2030-06-01").sweep(0..2, request)[0].value, 204);
 }
