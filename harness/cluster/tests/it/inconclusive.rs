@@ -15,13 +15,16 @@ use tokio::time::{sleep, timeout};
 use crate::secs;
 
 #[track_caller]
-fn assert_inconclusive<T>(result: std::result::Result<T, anatomy_cluster::Failure>, part: &str) {
+pub fn assert_inconclusive<T>(
+    result: std::result::Result<T, anatomy_cluster::Failure>,
+    part: &str,
+) {
     let message = result.map(drop).unwrap_err().message;
     assert!(message.starts_with("inconclusive: ") && message.contains(part), "{message}");
 }
 
 /// Adds a host that writes the file `state` after a second.
-fn add_writer(sim: Sim, is_async: bool) -> PathBuf {
+pub fn add_writer(sim: Sim, is_async: bool) -> PathBuf {
     let path = sim.dir("db").join("state");
     let own = path.clone();
     sim.host("db", async move |_| {

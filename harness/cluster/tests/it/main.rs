@@ -5,6 +5,7 @@ mod adapters;
 mod advice;
 mod benchmark;
 mod blocking;
+mod c_variants;
 mod chaos_kinds;
 mod environment;
 mod etcd;

@@ -181,7 +181,7 @@ fn as_path(path: &CStr) -> &Path {
 }
 
 /// `O_TMPFILE` includes the bit of `O_DIRECTORY`, which alone creates nothing.
-fn needs_mode(flags: c_int) -> bool {
+pub(super) fn needs_mode(flags: c_int) -> bool {
     flags & O_CREAT != 0 || flags & O_TMPFILE == O_TMPFILE
 }
 

@@ -64,6 +64,7 @@ mod seccomp;
 mod sockets;
 mod stamps;
 mod transfer;
+mod variants;
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::AtomicPtr;
