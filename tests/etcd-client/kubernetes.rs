@@ -33,14 +33,9 @@ async fn with_default_clients() -> Result<bool> {
     read_settings(kube_1::Client::try_default().await?, kube::Client::try_default().await?).await
 }
 
-/// reqwest enables aws-lc and kube enables ring. With both, rustls has no default provider.
-fn choose_tls_provider() {
-    _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
-}
-
 #[test]
 fn kube_1_and_5_find_the_apiserver() {
-    choose_tls_provider();
+    crate::use_ring();
     let runs = sim().nodes(1).sweep(0..1, async |sim| {
         sim.image("reader", async move |_| {
             sim.note("pod", with_default_clients().await?);
@@ -66,7 +61,7 @@ async fn reconcile(map: Arc<ConfigMap>, api: Arc<kube::Api<ConfigMap>>) -> kube:
 
 #[test]
 fn controller_repeats_under_chaos() {
-    choose_tls_provider();
+    crate::use_ring();
     let runs = sim().nodes(0).sweep([3; 3], async |sim| {
         for n in 0..8 {
             let map = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: c{n}}}}}");

@@ -6,7 +6,7 @@ use anatomy_cluster::{Result, Sim, sim};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use tokio_rustls::rustls::{ServerConfig, crypto::CryptoProvider, pki_types::PrivateKeyDer};
 
 /// Requests a page from a server whose certificate is valid only after the default date.
 async fn request(sim: Sim) -> Result<u16> {
@@ -16,10 +16,8 @@ async fn request(sim: Sim) -> Result<u16> {
     let certificate = params.self_signed(&key)?.der().clone();
     let root = reqwest::Certificate::from_der(&certificate)?;
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_single_cert(vec![certificate], key)?;
+    let config =
+        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key)?;
     let acceptor = TlsAcceptor::from(Arc::new(config));
     sim.host("web", async move |_| {
         let listener = TcpListener::bind("0.0.0.0:443").await?;
@@ -34,6 +32,7 @@ async fn request(sim: Sim) -> Result<u16> {
 
 #[test]
 fn later_certificate_needs_a_start_date() {
+    crate::use_ring();
     let failure = sim().try_run(request).unwrap_err();
     assert!(failure.message.contains("NotValidYet"), "{failure}");
     assert_eq!(sim().start_date("2030-06-01").sweep(0..2, request)[0].value, 204);
