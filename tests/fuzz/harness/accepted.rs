@@ -7,5 +7,5 @@ mod accepted_file;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let Ok(entries) = accepted_file::parse(text) else { return };
-    assert_eq!(accepted_file::parse(&accepted_file::write(&entries, false)), Ok(entries));
+    assert_eq!(accepted_file::parse(&accepted_file::write(&entries)), Ok(entries));
 });
