@@ -36,7 +36,7 @@ unsafe extern "C" {
 fn other_names_reach_a_simulated_socket() {
     sim().run(async |sim| {
         sim.client("a", async |_| {
-            let socket = UdpSocket::bind("127.0.0.1:53")?;
+            let socket = UdpSocket::bind("127.0.0.1:7000")?;
             let fd = socket.as_raw_fd();
             let mut buffer = [0; 8];
             // SAFETY: each call gets the size of its buffer.
@@ -44,7 +44,7 @@ fn other_names_reach_a_simulated_socket() {
                 assert_eq!(fcntl64(fd, libc::F_SETFL, libc::O_NONBLOCK), 0);
                 assert_eq!(fcntl64(fd, libc::F_GETFL), libc::O_RDWR | libc::O_NONBLOCK);
                 for size in 1..=3 {
-                    socket.send_to(&buffer[..size], "127.0.0.1:53")?;
+                    socket.send_to(&buffer[..size], "127.0.0.1:7000")?;
                 }
                 sleep(secs(1)).await;
                 let mut entry = pollfd { fd, events: libc::POLLIN, revents: 0 };
