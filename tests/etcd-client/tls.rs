@@ -16,8 +16,11 @@ async fn request(sim: Sim) -> Result<u16> {
     let certificate = params.self_signed(&key)?.der().clone();
     let root = reqwest::Certificate::from_der(&certificate)?;
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let config =
-        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key)?;
+    let provider = CryptoProvider::get_default().expect("the test has chosen one");
+    let config = ServerConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)?;
     let acceptor = TlsAcceptor::from(Arc::new(config));
     sim.host("web", async move |_| {
         let listener = TcpListener::bind("0.0.0.0:443").await?;
