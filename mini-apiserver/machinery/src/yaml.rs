@@ -237,7 +237,7 @@ mod tests {
 
     use super::*;
 
-    /// The expected values are those of sigs.k8s.io/yaml 1.6.
+    /// The expected values come from sigs.k8s.io/yaml.
     #[test]
     fn quoted_strings_and_flow_collections_need_no_indentation() {
         for (text, expected) in [

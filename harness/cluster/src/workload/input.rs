@@ -117,7 +117,7 @@ fn checksum(text: &str) -> u32 {
     derive(0, &open.concat().join(",")) as u32
 }
 
-/// The checksums are those of release 0.7.0 on Rust 1.95.
+/// Release 0.7.0 computed these checksums with Rust 1.95.
 #[test]
 fn checksum_of_a_text_does_not_depend_on_the_compiler() {
     let texts =
