@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use harness_env::host::BoxFuture;
 use harness_env::{Env, Lock, WallTime};
+use harness_programs::{Crash, Ending, Owner, Pipes, Streams, Supervisor};
 use harness_sim::Process;
-use harness_vtime::{Child, Error, Event, Exit, Forward, Host, Interior, Rest};
+use harness_vtime::{Child, Error, Forward};
 use mini_apiserver::kubelet::engine::{ContainerConfig, Execution, Instance, Log};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
-use crate::exec::{self, KILLED, Streams, code_of};
+use crate::exec::{self, KILLED};
 use crate::pod::Pod;
 use crate::program::{self, Program};
 use crate::shared::{Shared, not_exact};
@@ -29,7 +30,7 @@ pub enum Notice {
     /// A container has written a line at this time.
     Line(Arc<Container>, Duration, String),
     /// Its program has ended at this time, and the kubelet had not asked for that.
-    Exited(Arc<Container>, Duration, Exit),
+    Exited(Arc<Container>, Duration, Ending),
     /// A sentence on something that differs from a real cluster.
     Warning(String),
     /// A sentence on why the run cannot go on.
@@ -62,7 +63,7 @@ pub struct Container {
 #[derive(Default)]
 struct State {
     /// While it runs.
-    surroundings: Option<(Arc<Program>, Interior)>,
+    surroundings: Option<(Arc<Program>, harness_programs::Container)>,
     /// Its program and its commands, as the network knows them.
     members: Vec<u64>,
     /// The time of its latest output.
@@ -95,13 +96,13 @@ impl Container {
     ) -> Result<Arc<Self>, String> {
         let name = name_of(&config);
         let spawned = spawn(&shared, &pod, &config, incarnation).await;
-        let (program, mut child) =
+        let (program, mut supervisor) =
             spawned.inspect_err(|why| warn_of_start(&shared, &config, why))?;
         let stop_signal = program.image.stop_signal;
         let (inbox, inputs) = unbounded_channel();
         let state = State {
-            surroundings: child.interior().ok().map(|interior| (Arc::new(program), interior)),
-            members: vec![child.join(&pod.interface)],
+            surroundings: supervisor.container().map(|inside| (Arc::new(program), inside)),
+            members: vec![supervisor.child.join(&pod.interface)],
             ..State::default()
         };
         let container = Arc::new_cyclic(|itself| Container {
@@ -122,7 +123,7 @@ impl Container {
         });
         let (own, world) = (container.clone(), container.shared.world);
         let process = world.start(&container.pod.machine, &container.name, move |env| async move {
-            own.run(&env, child, inputs).await
+            own.run(&env, supervisor, inputs).await
         });
         container.process.get_or_init(|| process.clone());
         let own = container.clone();
@@ -168,10 +169,10 @@ impl Container {
     }
 
     /// Warns if the container has failed without running the command of its image.
-    fn explain(&self, exit: Exit) {
+    fn explain(&self, ending: &Ending) {
         let program = self.state.lock().surroundings.as_ref().map(|(it, _)| it.clone());
         if let Some(name) =
-            program.as_ref().filter(|_| exit != Exit::Status(0)).and_then(|it| it.displacer())
+            program.as_ref().filter(|_| !ending.is_success()).and_then(|it| it.displacer())
         {
             self.shared.warn(format!(
                 "{} has not run the command for its image, because its own `command` begins with `{name}`, which \
@@ -189,19 +190,19 @@ impl Container {
     async fn run(
         self: Arc<Self>,
         env: &Env,
-        mut child: Child,
+        mut supervisor: Supervisor,
         inputs: UnboundedReceiver<Input>,
     ) -> Result<(), String> {
         let shared = &self.shared;
-        let mut run = Run { container: &self, env, inputs, is_asked: false };
-        let exit = match child.drive(shared.world, env, &mut run).await {
-            Ok(exit) => exit,
+        let ending = match supervisor.run(env, &mut Run { container: &self, env, inputs }).await {
+            Ok(ending) => ending,
             Err(error) => shared.fail(error).await,
         };
-        self.state.lock().code = Some(code_of(exit));
-        if !run.is_asked {
-            self.explain(exit);
-            let _ = self.notices.send(Notice::Exited(self.clone(), shared.world.now(), exit));
+        self.end_log();
+        self.state.lock().code = Some(ending.code.into());
+        if !ending.is_asked {
+            self.explain(&ending);
+            let _ = self.notices.send(Notice::Exited(self.clone(), shared.world.now(), ending));
         }
         Ok(())
     }
@@ -224,19 +225,30 @@ impl Container {
         streams: Streams,
     ) -> Result<Execution, String> {
         let running = self.state.lock().surroundings.clone().filter(|_| self.process().is_alive());
-        let (program, interior) = running.ok_or("container is in CONTAINER_EXITED state")?;
+        let (program, inside) = running.ok_or("container is in CONTAINER_EXITED state")?;
         let number = self.state.lock().members.len();
         let stream = format!("command {number} of {} {}", self.name, self.incarnation);
-        let (shared, process) = (self.shared.clone(), self.process().clone());
+        let shared = self.shared.clone();
         let seed = shared.world.rng(&stream).bits();
         let (mut launch, path) = program.launch(&program.substitute(&words), seed)?;
-        launch.inside(interior, path);
         if matches!(streams, Streams::Terminal(_)) {
             launch.env("TERM", program::TERMINAL);
         }
-        let mut command = exec::Command::spawn(shared, process, launch, streams).await?;
+        let pipes = Pipes::new(&mut launch, streams);
+        let mut pipes = pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
+        let world = shared.world;
+        let mut command =
+            match harness_programs::in_director(world, move || inside.exec(world, launch, path))
+                .await
+            {
+                Ok(command) => command,
+                Err(error @ Error::Start { .. }) => return Err(error.to_string()),
+                Err(error) if !self.process().is_alive() => return Err(error.to_string()),
+                Err(error) => shared.fail(error).await,
+            };
+        pipes.attach(&mut command.child);
         self.state.lock().members.push(command.child.join(&self.pod.interface));
-        Ok(command.start(&self.pod.machine, &format!("{} exec", self.name)))
+        Ok(exec::start(shared, command, pipes, &self.pod.machine, &format!("{} exec", self.name)))
     }
 
     fn end_log(&self) {
@@ -264,30 +276,24 @@ struct Run<'a> {
     container: &'a Arc<Container>,
     env: &'a Env,
     inputs: UnboundedReceiver<Input>,
-    /// Whether the program was told to stop.
-    is_asked: bool,
 }
 
-impl Host for Run<'_> {
-    async fn take(&mut self, event: Event) {
-        if let Event::Line(line) = event {
-            let now = self.container.shared.world.now();
-            let _ = self.container.notices.send(Notice::Line(self.container.clone(), now, line));
-        }
+impl Owner for Run<'_> {
+    fn line(&mut self, line: &str) {
+        let now = self.container.shared.world.now();
+        let _ = self.container.notices.send(Notice::Line(self.container.clone(), now, line.into()));
     }
 
-    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
-        if !rest.output.is_empty() {
+    fn output(&mut self, bytes: &[u8]) {
+        if !bytes.is_empty() {
             self.container.state.lock().written_at = self.env.wall();
-            self.container.log.send_modify(|log| log.append(self.env.wall(), &rest.output));
+            self.container.log.send_modify(|log| log.append(self.env.wall(), bytes));
         }
-        if rest.exit.is_some() {
-            self.container.end_log();
-        }
-        false
     }
 
-    fn report(&mut self, line: &str) {
+    fn worker_crash(&mut self, _: Crash) {}
+
+    fn assertion(&mut self, line: &str) {
         self.container.shared.report(&self.container.label, line);
     }
 
@@ -295,9 +301,8 @@ impl Host for Run<'_> {
         self.container.shared.warn(not_exact(reason));
     }
 
-    async fn give(&mut self, child: &mut Child) {
+    async fn input(&mut self, child: &mut Child) {
         if let Input::Terminate = self.inputs.recv().await.expect("the container has a sender") {
-            self.is_asked = true;
             child.signal(self.container.stop_signal);
         }
     }
@@ -361,7 +366,7 @@ async fn spawn(
     pod: &Pod,
     config: &ContainerConfig,
     incarnation: u64,
-) -> Result<(Program, Child), String> {
+) -> Result<(Program, Supervisor), String> {
     let image = shared.image(&config.image).ok_or("its image has no program")?;
     let is_machine = image.is_machine;
     let program = Program::new(shared, pod, image, config)?;
@@ -383,8 +388,9 @@ async fn spawn(
     if is_machine {
         launch.permission_hint("a container has no special access to other users' files");
     }
-    match launch.spawn_in(shared.world).await {
-        Ok(child) => Ok((program, child)),
+    let world = shared.world;
+    match harness_programs::in_director(world, move || Supervisor::start(world, launch)).await {
+        Ok(supervisor) => Ok((program, supervisor)),
         Err(error @ Error::Start { .. }) if !is_machine => Err(error.to_string()),
         Err(error) => shared.fail(error).await,
     }

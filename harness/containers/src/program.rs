@@ -8,12 +8,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use harness_vtime::{ASSERTIONS, Error, Groups, Isolation, Launch, Root, Store};
+use harness_programs::{Image, Spec};
+use harness_vtime::{Groups, Isolation, Launch, Root, Store};
 use mini_apiserver::kubelet::engine::ContainerConfig;
 use mini_apiserver::rest_client::accessors::{items, key};
 use serde_json::Value;
 
-use crate::image::Image;
 use crate::pod::Pod;
 use crate::shared::Shared;
 use crate::{users, volumes};
@@ -30,7 +30,8 @@ pub(crate) struct Program {
     pub groups: Groups,
     /// The file of the termination message, in the store.
     pub message: PathBuf,
-    variables: BTreeMap<OsString, OsString>,
+    /// `None` removes a variable.
+    variables: BTreeMap<OsString, Option<OsString>>,
     directory: PathBuf,
     entry_point: Vec<OsString>,
     /// The first word of the container's `command`.
@@ -83,11 +84,10 @@ impl Program {
         if let Some((name, _)) = config.variables.iter().find(|(_, it)| it.contains('\0')) {
             return Err(format!("the variable {name} contains a null byte"));
         }
+        let own = variables.into_iter().map(|(name, value)| (name, Some(value)));
+        let mut variables = BTreeMap::from_iter(own);
         for (name, value) in &image.overrides {
-            match value {
-                Some(value) => variables.insert(name.clone(), kept.list(value)),
-                None => variables.remove(name),
-            };
+            variables.insert(name.clone(), value.as_ref().map(|value| kept.list(value)));
         }
         let is_moved = config.directory.is_some();
         let entry_point =
@@ -153,7 +153,9 @@ impl Program {
         };
         let folders = match name.as_encoded_bytes().contains(&b'/') {
             true => vec![PathBuf::new()],
-            false => std::env::split_paths(self.variables.get(OsStr::new("PATH"))?).collect(),
+            false => {
+                std::env::split_paths(self.variables.get(OsStr::new("PATH"))?.as_ref()?).collect()
+            }
         };
         folders.into_iter().map(|folder| self.directory.join(folder).join(name)).find(is_program)
     }
@@ -168,11 +170,13 @@ impl Program {
                 }
                 false => format!("exec: {first:?}: executable file not found in $PATH"),
             })?;
-        let launch = Launch::new(words, &Isolation::Namespaces);
-        let mut launch = launch.map_err(|error: Error| error.to_string())?;
-        launch.env_clear().directory(&self.directory).seed(seed).own_address();
-        self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
-        launch.env(ASSERTIONS.0, ASSERTIONS.1);
+        let spec = Spec {
+            variables: self.variables.clone(),
+            directory: Some(self.directory.clone()),
+            ..Spec::new(words)
+        };
+        let mut launch = spec.launch(&Isolation::Namespaces).map_err(|error| error.to_string())?;
+        launch.seed(seed).own_address();
         self.image.busy_limit.inspect(|limit| _ = launch.busy_limit(*limit));
         if self.image.counts_readings {
             launch.count_readings();

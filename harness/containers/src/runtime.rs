@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Env;
+use harness_programs::Image;
 use harness_sim::World;
 use harness_vtime::{Network, Store};
 use mini_apiserver::kubelet::engine::Engine;
@@ -15,8 +16,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::container::{Container, Notice};
 use crate::engine::{NodeEngine, Registry};
-use crate::image::{Image, Selector};
 use crate::pod::Pod;
+use crate::selector::Selector;
 use crate::services::{Passage, Services};
 use crate::shared::{Report, Shared};
 use crate::volumes;

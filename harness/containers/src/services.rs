@@ -13,7 +13,7 @@ use mini_apiserver::cluster::services::{Balancer, Endpoint, Flow, Objects, clust
 use mini_apiserver::rest_client::accessors::{self, items, text};
 use serde_json::Value;
 
-use crate::image::Selector;
+use crate::selector::Selector;
 use crate::shared::Report;
 
 const DOMAIN: &str = ".cluster.local";

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use harness_env::Lock;
+use harness_programs::Image;
 use harness_sim::World;
 use harness_vtime::{Network, Store};
 use mini_apiserver::kubelet::engine::Files;
 
 use crate::Assertions;
-use crate::image::{Image, Selector};
+use crate::selector::Selector;
 use crate::volumes;
 
 /// Takes a sentence for the user.

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use harness_programs::Image;
 use harness_vtime::{Groups, Root};
 use mini_apiserver::kubelet::engine::{ContainerConfig, Volume};
 use mini_apiserver::rest_client::accessors;
 use serde_json::Value;
-
-use crate::image::Image;
 
 /// The user of a command under `runAsNonRoot`: that of the distroless images.
 const NON_ROOT: u32 = 65532;

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_containers::{Image, Notice, Runtime, Selector, api_certificate};
+use harness_containers::{Notice, Runtime, Selector, api_certificate};
+use harness_programs::Image;
 use harness_sim::World;
 use mini_apiserver::cluster::Description;
 use mini_apiserver::tls::Acceptor;

@@ -3,21 +3,18 @@
 //! The controllers of a cluster are divided by their names in `--controllers`: the tested program runs some, and the
 //! cluster's controller-manager, real or ours, runs the others.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use harness_containers::control_plane::{Binary, Client, Plane, Role, SECURE_PORT};
 use harness_env::Env;
+use harness_programs::{Crash, Owner};
 use harness_sim::World;
-use harness_vtime::{Child, Event, Host};
 use mini_apiserver::current::selection::{Controller, Controllers};
 
 /// The controllers that the cluster keeps in any case: without them, no user can create a pod before the tested
 /// program has started.
 const KEPT: [&str; 2] = ["serviceaccount-controller", "root-ca-certificate-publisher-controller"];
-/// The last lines of a program that its failure shows.
-const LINES_SHOWN: usize = 6;
 
 /// The parts of a cluster that are not ours.
 #[derive(Clone, Debug, Default)]
@@ -104,42 +101,34 @@ impl RealPlane {
     /// Runs a program until it is dropped or fails.
     pub async fn run(self: Arc<Self>, env: Env, binary: Binary, role: Role) -> Result<(), String> {
         let name = binary.component.name();
-        let mut output = Output { real: &self, name, lines: VecDeque::new() };
-        let end = match self.plane.spawn(&env, &binary, &role).await {
-            Ok((mut child, _tasks)) => child.drive(self.plane.world, &env, &mut output).await,
+        let ending = match self.plane.spawn(&env, &binary, &role).await {
+            Ok((mut program, _tasks)) => program.run(&env, &mut Part { real: &self, name }).await,
             Err(error) => Err(error),
         };
-        let end = end.map_or_else(
-            |error| format!("cannot run: {error}"),
-            |exit| format!("ends with {exit}"),
-        );
-        let why = format!("the cluster's {name} {end}{}", String::from_iter(output.lines));
+        let end = match ending {
+            Ok(ending) => format!("ends with {}{}", ending.exit, ending.log.after_printing()),
+            Err(error) => format!("cannot run: {error}"),
+        };
+        let why = format!("the cluster's {name} {end}");
         self.failure.get_or_init(|| why.clone());
         Err(why)
     }
 }
 
-/// Keeps the last lines of a program.
-struct Output<'a> {
+/// One of those programs.
+struct Part<'a> {
     real: &'a RealPlane,
     name: &'static str,
-    lines: VecDeque<String>,
 }
 
-impl Host for Output<'_> {
-    async fn take(&mut self, event: Event) {
-        let Event::Line(line) = event else { return };
-        self.lines.drain(..self.lines.len().saturating_sub(LINES_SHOWN - 1));
-        self.lines.push_back(format!("\n  {line}"));
-    }
-
+impl Owner for Part<'_> {
     fn doubt(&mut self, reason: &str) {
         let text = || format!("{} {reason}, and two runs can differ", self.name);
         self.real.doubt.get_or_init(text);
     }
 
-    async fn give(&mut self, _: &mut Child) {
-        std::future::pending().await
+    fn worker_crash(&mut self, crash: Crash) {
+        self.real.failure.get_or_init(|| crash.describe(&format!("the cluster's {}", self.name)));
     }
 }
 

@@ -21,6 +21,14 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// Returns the status that a shell reports for it.
+    pub fn code(self) -> i32 {
+        match self {
+            Exit::Status(status) => status,
+            Exit::Signal(signal) => 128 + signal,
+        }
+    }
+
     /// Returns whether it is one of the signals with which the processor ends a program.
     pub fn is_crash(self) -> bool {
         use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP};

@@ -7,15 +7,17 @@ use std::path::PathBuf;
 pub enum Incident {
     /// A thread of a Rust program has panicked, and its hook has returned or has ended the process.
     Panic {
-        /// Whether it is the first thread of its process.
+        /// Whether it is the first thread of the first process.
         is_in_main_thread: bool,
     },
     /// A Rust program without symbols has started. It causes no [`Incident::Panic`].
     Stripped,
-    /// The processor has ended a process other than the first, for example with `SIGSEGV`.
+    /// The processor has ended a process, for example with `SIGSEGV`, and the program's exit does not show that.
     Crash {
         /// The signal.
         signal: i32,
+        /// Whether it is the first process, whose runtime has turned the signal into an exit status.
+        is_first: bool,
     },
     /// The end of the first process has killed another one, which did not wait for the end of its input.
     Orphan,

@@ -470,7 +470,15 @@ impl Launch {
         let limits = if self.is_watched { output::GENEROUS } else { output::USUAL };
         let output = Output::new(output, limits, self.keeps_output, self.label, forwarding);
         let buffer = vec![0; BUFFER_SIZE];
-        Ok(Child { scheduler, life, loopback, output, buffer, lingers: false })
+        Ok(Child {
+            scheduler,
+            life,
+            loopback,
+            output,
+            buffer,
+            lingers: false,
+            was_signalled: false,
+        })
     }
 
     fn private(&self) -> &Path {

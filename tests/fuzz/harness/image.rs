@@ -12,7 +12,7 @@ macro_rules! refuse {
 }
 
 #[allow(dead_code, reason = "the target reads no layer")]
-#[path = "../../../harness/containers/src/archive/index.rs"]
+#[path = "../../../harness/programs/src/image/archive/index.rs"]
 mod index;
 
 /// An object whose keys are the paths of an archive.

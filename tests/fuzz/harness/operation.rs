@@ -3,7 +3,7 @@
 #![no_main]
 
 #[allow(dead_code, reason = "the target only parses")]
-#[path = "../../../harness/vtime/src/ansi.rs"]
+#[path = "../../../harness/programs/src/ansi.rs"]
 mod ansi;
 #[allow(dead_code, reason = "the target only parses")]
 #[path = "../../../harness/world/src/clients/printed/json.rs"]

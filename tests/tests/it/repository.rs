@@ -78,6 +78,21 @@ fn each_crate_uses_exactly_the_crates_of_its_row_in_the_map() {
 }
 
 #[test]
+fn only_the_crate_for_programs_runs_them() {
+    let packages = packages();
+    let dependencies = packages["harness-programs"].1["dependencies"].as_table().expect("a table");
+    let ours = Vec::from_iter(dependencies.keys().filter(|name| packages.contains_key(*name)));
+    assert_eq!(ours, ["harness-env", "harness-sim", "harness-vtime"]);
+    for caller in ["cli", "cluster", "containers", "testkit", "world"] {
+        for file in files(&root().join("harness").join(caller).join("src"), ".rs") {
+            let text = read(&file);
+            let calls = ["Launch::new(", "launch.spawn(", "child.advance("];
+            assert_eq!(calls.iter().find(|call| text.contains(**call)), None, "{}", file.display());
+        }
+    }
+}
+
+#[test]
 fn folder_of_the_world_imports_only_from_those_listed_below_it() {
     assert_layered("harness/world/src/lib.rs", "crate::");
 }
@@ -189,8 +204,10 @@ fn test_of_a_real_database_compiles_neither_etcd_nor_tonic() {
         "--edges no-dev --package anatomy-cluster --no-default-features --features programs";
     let packages = features(options);
     let has = |name: &str| packages.keys().any(|package| package.split(' ').next() == Some(name));
-    assert!(has("harness-vtime"));
-    assert_eq!(["mini-etcd", "tonic", "prost", "clap"].into_iter().find(|name| has(name)), None);
+    assert!(has("harness-programs"));
+    let of_kubernetes = ["mini-apiserver", "harness-containers", "mini-etcd", "tonic", "prost"];
+    let of_images = ["tar", "flate2", "ruzstd"];
+    assert_eq!(of_kubernetes.into_iter().chain(of_images).chain(["clap"]).find(|it| has(it)), None);
 }
 
 /// One differing feature recompiles every crate above it.

@@ -125,7 +125,7 @@ impl Builder {
     /// Initialises the simulated servers' statics, so that each forked run need not.
     fn warm_up(&self) {
         #[cfg(feature = "programs")]
-        crate::servers::programs::warm_up();
+        harness_programs::warm_up();
         let mut builder = self.clone();
         builder.config.detail = Detail::RESULT;
         builder.execute_traced(self.config.seed, String::new(), &async |_| Ok(()));

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness_vtime::{Clock, Event, Isolation, Launch};
+use harness_programs::{Spec, require_namespaces, run_offline};
+use harness_vtime::{Clock, Isolation};
 
 /// The oldest release whose flags and API fit our kubelets.
 const MINOR_MIN: u32 = 33;
-/// The virtual time, and the number of waits, in which a program has to print its release.
+/// The virtual time in which a program has to print its release.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
-const WAITS_MAX: usize = 10_000;
 
 /// A program of the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,9 +55,8 @@ impl Binary {
     /// # Errors
     /// It does not exist, cannot run in virtual time, or is not of Kubernetes 1.33 or newer.
     pub fn find(component: Component, written: &Path) -> Result<Self, String> {
-        if let Isolation::None { reason } = harness_vtime::probe().map_err(|it| it.to_string())? {
-            return Err(format!("{} needs namespaces: {reason}", component.name()));
-        }
+        require_namespaces()
+            .map_err(|why| format!("{} needs namespaces: {why}", component.name()))?;
         let is_plain = written.components().count() == 1 && !written.exists();
         let folders = std::env::var_os("PATH").filter(|_| is_plain).unwrap_or_default();
         let found =
@@ -108,22 +107,10 @@ impl Binary {
 
 /// Returns the last line of `--version`. Virtual time keeps any other program from hanging or reaching the network.
 fn ask_for_release(path: &Path) -> Result<String, harness_vtime::Error> {
-    let mut launch = Launch::new([path.as_os_str(), "--version".as_ref()], &Isolation::Namespaces)?;
-    launch.env_clear().directory("/");
-    let (mut child, mut now, mut last) = (launch.spawn()?, Duration::ZERO, String::new());
-    for _ in 0..WAITS_MAX {
-        let rest = child.advance(Clock { elapsed: now, wall: now })?;
-        for event in rest.events {
-            if let Event::Line(line) = event {
-                last = line;
-            }
-        }
-        match rest.deadline.filter(|it| *it < ANSWER_TIME && rest.exit.is_none()) {
-            Some(deadline) => now = deadline,
-            None => break,
-        }
-    }
-    Ok(last)
+    let spec = Spec { directory: Some("/".into()), ..Spec::new([path, "--version".as_ref()]) };
+    let mut clock = Clock { elapsed: Duration::ZERO, wall: Duration::ZERO };
+    let (_, log) = run_offline(spec.launch(&Isolation::Namespaces)?, &mut clock, ANSWER_TIME)?;
+    Ok(log.last().map_or_default(|line| line.text.clone()))
 }
 
 /// Accepts `Kubernetes v1.34.3`, and the `v0.0.0` of a build from source without a tag.

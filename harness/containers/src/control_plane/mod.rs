@@ -15,8 +15,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use harness_env::{Env, Tasks};
+use harness_programs::{Spec, Supervisor};
 use harness_sim::World;
-use harness_vtime::{Child, Directory, Error, Isolation, Launch, Network, Record};
+use harness_vtime::{Directory, Error, Isolation, Network, Record};
 use mini_apiserver::tls::{Acceptor, Authority, Connector, KeyPair};
 
 pub use binary::{Binary, Component};
@@ -95,20 +96,22 @@ impl Plane {
         env: &Env,
         binary: &Binary,
         role: &Role,
-    ) -> Result<(Child, Tasks), Error> {
+    ) -> Result<(Supervisor, Tasks), Error> {
         let (own, files) = match role {
             Role::Server(server) => self.server_flags(env.ip(), server),
             Role::Client(client) => self.client_flags(binary.component, client),
         };
         let flags = own.into_iter().chain(binary.flags.iter().cloned());
         let words = [binary.path.clone().into_os_string()].into_iter().chain(flags.map(Into::into));
-        let mut launch = Launch::new(words, &Isolation::Namespaces)?;
+        let mut launch = Spec::new(words).launch(&Isolation::Namespaces)?;
         launch.env_clear().own_address().hostname(&env.identity().machine).directory("/");
         launch.seed(env.rng(&format!("program at {:?}", self.world.now())).bits());
         files.into_iter().for_each(|(name, content)| _ = launch.file(name, content));
-        let mut child = launch.spawn_in(self.world).await?;
+        let world = self.world;
+        let mut supervisor =
+            harness_programs::in_director(world, move || Supervisor::start(world, launch)).await?;
         let (interface, tasks) = (self.network.attach(env), env.tasks());
-        child.join(&interface);
+        supervisor.child.join(&interface);
         if let Role::Server(server) = role {
             let front = Arc::new(front::Front {
                 env: env.clone(),
@@ -120,6 +123,6 @@ impl Plane {
             tasks.spawn(kubelets::serve(env.clone(), front.clone(), self.acceptor.clone()));
             tasks.spawn(front.serve(server.plain_port));
         }
-        Ok((child, tasks))
+        Ok((supervisor, tasks))
     }
 }

@@ -23,12 +23,13 @@ const VALUE_BYTES_MAX: usize = 4096;
 
 /// The crates that make up the simulated cluster. `RUST_LOG` selects them only by name, because
 /// their events would drown out the user's.
-const CLUSTER_CRATES: [&str; 17] = [
+const CLUSTER_CRATES: [&str; 18] = [
     "anatomy",
     "h2",
     "harness_containers",
     "harness_env",
     "harness_http",
+    "harness_programs",
     "harness_sim",
     "harness_vtime",
     "harness_world",

@@ -54,14 +54,16 @@ fn drive<T>(f: impl FnOnce() -> T) -> T {
     result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Calls `f` on the thread that started the run. That thread has real clocks, and lacks the run's
-/// seccomp filter, which a program would inherit.
+/// Calls `f` where it may start real processes, which a simulated process may not.
 ///
-/// # Panics
-/// If the run has no [watchdog](crate::Config::on_stall), or `f` panics.
+/// In a run with a [watchdog](crate::Config::on_stall), that is the thread that started the run. It has real clocks,
+/// and lacks the run's seccomp filter, which a program would inherit.
 pub fn outside<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> T {
+    if !watchdog::exists() {
+        return current::as_world(f);
+    }
     let result = watchdog::delegate(|| catch_unwind(AssertUnwindSafe(f)));
-    result.expect("the run has a watchdog").unwrap_or_else(|panic| resume_unwind(panic))
+    result.expect("the watchdog outlives its run").unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Returns a second `Env` of the running process, whose tasks are [`Driving`]. `name` selects its

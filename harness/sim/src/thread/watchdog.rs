@@ -98,6 +98,10 @@ pub(crate) fn install(watched: Option<Watched>) {
     set_thread(current_thread());
 }
 
+pub(crate) fn exists() -> bool {
+    IS_WATCHED.get()
+}
+
 /// Records which thread runs now.
 pub(crate) fn set_thread(thread: libc::pthread_t) {
     with_watched(|watched| watched.progress.thread.store(thread, Relaxed));

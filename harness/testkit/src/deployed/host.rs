@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 use harness_containers::{Notice, Selector};
 use harness_env::Lock;
+use harness_programs::{Ending, require_namespaces};
 use harness_sim::{Process, World};
-use harness_vtime::{Exit, Isolation};
 use serde_json::Value;
 
 use super::image::{self, Image};
@@ -23,7 +23,7 @@ const HTTP_PORT: u16 = 80;
 
 /// Lets the kubelets run an operator.
 pub(super) struct Deployed {
-    images: Result<Vec<(Option<Selector>, harness_containers::Image)>, String>,
+    images: Result<Vec<(Option<Selector>, harness_programs::Image)>, String>,
     stand_ins: Vec<StandIn>,
     /// The host of the stand-ins, if there are any.
     children: Option<Children>,
@@ -42,7 +42,7 @@ impl Deployed {
     fn old_images<'a>(
         &self,
         case: &'a Operator,
-    ) -> Result<Vec<(&'a str, &'a harness_containers::Image)>, String> {
+    ) -> Result<Vec<(&'a str, &'a harness_programs::Image)>, String> {
         let Some(old) = case.old_hosting::<Deployed>() else { return Ok(Vec::new()) };
         let (old, new) = (old.images.as_ref()?, self.images.as_ref()?);
         let installed = workloads::images(case.first_manifests());
@@ -93,10 +93,8 @@ fn replace(value: &mut Value, from: &str, to: &str) {
     }
 }
 
-fn prepare(images: &[Image]) -> Result<Vec<(Option<Selector>, harness_containers::Image)>, String> {
-    if let Isolation::None { reason } = harness_vtime::probe().map_err(|error| error.to_string())? {
-        return Err(format!("containers need namespaces: {reason}"));
-    }
+fn prepare(images: &[Image]) -> Result<Vec<(Option<Selector>, harness_programs::Image)>, String> {
+    require_namespaces().map_err(|why| format!("containers need namespaces: {why}"))?;
     for (index, Image { name, .. }) in images.iter().enumerate() {
         match name {
             _ if images[..index].iter().all(|earlier| earlier.name != *name) => {}
@@ -128,13 +126,15 @@ impl Hosting for Deployed {
         }
         let installed = workloads::images(&case.installed.objects);
         let named: Vec<_> = images.iter().filter_map(|(name, _)| name.as_ref()).collect();
-        let complete = |(name, image): &(Option<Selector>, harness_containers::Image)| {
+        let complete = |(name, image): &(Option<Selector>, harness_programs::Image)| {
             let selector =
                 name.clone().map_or_else(|| image::select_only(&installed, &named), Ok)?;
-            let image = case.outside.iter().fold(image.clone(), |image, it| {
-                let url = format!("http://{}:{}", it.name.to_lowercase(), self.port_of(&it.name));
-                image.variable(outside_variable(&it.name), url)
-            });
+            let mut image = image.clone();
+            for outside in &case.outside {
+                let name = &outside.name;
+                let url = format!("http://{}:{}", name.to_lowercase(), self.port_of(name));
+                image.variables.insert(outside_variable(name).into(), url.into());
+            }
             Ok((selector, Arc::new(image)))
         };
         // The first selector that matches wins.
@@ -188,12 +188,14 @@ impl Run {
     fn note(&self, notice: Notice, replicas: &Replicas) -> Option<String> {
         match notice {
             Notice::Line(container, at, line) => self.log.lock().add(at, &container.label, &line),
-            Notice::Exited(container, _, Exit::Status(0)) if container.is_task => {}
+            Notice::Exited(container, _, ending) if container.is_task && ending.is_success() => {}
             // The pods that an operator manages often exit until their peers are there.
-            Notice::Exited(container, at, exit) if self.installed.contains(&container.image) => {
+            Notice::Exited(container, at, Ending { exit, .. })
+                if self.installed.contains(&container.image) =>
+            {
                 replicas.add_exit(ProgramExit::ended(at, &container.label, Some(exit.to_string())));
             }
-            Notice::Exited(container, at, exit) => {
+            Notice::Exited(container, at, Ending { exit, .. }) => {
                 self.log.lock().add(at, &container.label, &format!("({exit})"));
             }
             Notice::Warning(text) => _ = self.warnings.lock().insert(text),

@@ -7,8 +7,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Listener, Lock, Stream, Tasks};
+use harness_programs::{Crash, Owner, Supervisor};
 use harness_sim::World;
-use harness_vtime::{Child, Connection, Event, Exit, Host};
+use harness_vtime::{Child, Connection, Event, Exit, Rest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
@@ -66,27 +67,41 @@ struct Run {
     sent: Option<Duration>,
 }
 
-impl Host for Run {
-    async fn take(&mut self, event: Event) {
+impl Run {
+    fn pass_on(&mut self, event: &Event) {
         let (bridge, now) = (&self.bridge, self.bridge.world.now());
         match event {
-            Event::Line(line) => bridge.shared.log.lock().add(now, &bridge.name, &line),
-            Event::Opened { connection, port } => {
+            Event::Line(_) => {}
+            &Event::Opened { connection, port } => {
                 let (env, server) = (self.env.clone(), bridge.routes[&port]);
                 let stream = async move { env.connect(server).await.ok() };
                 self.connections.insert(connection, bridge.link(&self.tasks, connection, stream));
             }
             Event::Data(connection, bytes) => {
-                if self.connections.get(&connection).is_some_and(|it| it.send((now, bytes)).is_ok())
-                {
+                let sender = self.connections.get(connection);
+                if sender.is_some_and(|sender| sender.send((now, bytes.clone())).is_ok()) {
                     self.sent = Some(now);
                 }
             }
-            Event::Closed(connection) => drop(self.connections.remove(&connection)),
+            Event::Closed(connection) => drop(self.connections.remove(connection)),
         }
     }
+}
 
-    fn report(&mut self, line: &str) {
+impl Owner for Run {
+    fn line(&mut self, line: &str) {
+        let Bridge { world, shared, name, .. } = &self.bridge;
+        shared.log.lock().add(world.now(), name, line);
+    }
+
+    fn worker_crash(&mut self, _: Crash) {}
+
+    async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
+        rest.events.iter().for_each(|event| self.pass_on(event));
+        false
+    }
+
+    fn assertion(&mut self, line: &str) {
         let Bridge { world, shared, name, .. } = &self.bridge;
         shared.assertions.lock().read(line, name, (world.now(), world.wall().0));
     }
@@ -95,7 +110,7 @@ impl Host for Run {
         self.bridge.shared.doubt.get_or_init(|| harness_containers::not_exact(reason));
     }
 
-    async fn give(&mut self, child: &mut Child) {
+    async fn input(&mut self, child: &mut Child) {
         let mut next = self.bridge.inbox.1.recv().await;
         while let Some(input) = next {
             match input {
@@ -121,7 +136,7 @@ impl Host for Run {
 
 impl Bridge {
     /// Runs the child until it exits. Dropping the future kills it.
-    pub async fn run(self, env: Env, mut child: Child) -> Result<(), String> {
+    pub async fn run(self, env: Env, mut program: Supervisor) -> Result<(), String> {
         let (world, tasks) = (self.world, env.tasks());
         if let Some((simulated, own)) = self.served {
             let listener = env.listen_port(simulated).await.map_err(|error| error.to_string())?;
@@ -129,8 +144,8 @@ impl Bridge {
         }
         let mut run =
             Run { bridge: self, env: env.clone(), tasks, connections: BTreeMap::new(), sent: None };
-        let exit = match child.drive(world, &env, &mut run).await {
-            Ok(exit) => exit,
+        let exit = match program.run(&env, &mut run).await {
+            Ok(ending) => ending.exit,
             Err(error) => {
                 let _ = run.bridge.shared.failures.send(error.to_string());
                 std::future::pending().await

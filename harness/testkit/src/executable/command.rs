@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use harness_programs::{Image, Spec};
 use harness_vtime::{Error, Isolation, Launch, inputs};
 
 use crate::search::Settings;
@@ -17,10 +18,7 @@ const WEBHOOK_PORT: u16 = 9443;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Executable {
-    words: Vec<OsString>,
-    /// `None` removes a variable.
-    environment: Vec<(OsString, Option<OsString>)>,
-    directory: Option<PathBuf>,
+    spec: Spec,
     busy_limit: Option<Duration>,
     uses_namespaces: bool,
     pub(super) webhook_port: u16,
@@ -41,9 +39,7 @@ impl Executable {
     /// Creates a command from a binary and its arguments. A name without a slash is looked up in `PATH`.
     pub fn new(words: impl IntoIterator<Item: Into<OsString>>) -> Self {
         Executable {
-            words: words.into_iter().map(Into::into).collect(),
-            environment: Vec::new(),
-            directory: None,
+            spec: Spec { inherits_variables: true, ..Spec::new(words) },
             busy_limit: None,
             uses_namespaces: true,
             webhook_port: WEBHOOK_PORT,
@@ -53,13 +49,13 @@ impl Executable {
 
     /// Sets an environment variable. All other variables are inherited.
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
-        self.environment.push((name.into(), Some(value.into())));
+        self.spec.set(name, value);
         self
     }
 
     /// Sets the working directory. A relative binary path is resolved against it.
     pub fn directory(mut self, path: impl Into<PathBuf>) -> Self {
-        self.directory = Some(path.into());
+        self.spec.directory = Some(path.into());
         self
     }
 
@@ -101,8 +97,7 @@ impl Executable {
     /// Makes the cache of a test depend on this command. The cache itself finds the files that the runs read.
     pub(crate) fn identify(&self, settings: &mut Settings) {
         settings.identity.push(format!("{self:?}"));
-        let directory = self.directory.clone().unwrap_or_default();
-        settings.files.extend(harness_containers::Image::archive_files(&self.words, &directory));
+        settings.files.extend(Image::archive_files(&self.spec));
         self.stand_ins.iter().for_each(|it| it.program.identify(settings));
     }
 
@@ -121,7 +116,7 @@ impl Executable {
     }
 
     /// Returns the image whose command this is.
-    pub(crate) fn as_image(&self) -> Result<harness_containers::Image, String> {
+    pub(crate) fn as_image(&self) -> Result<Image, String> {
         if !self.uses_namespaces || self.webhook_port != WEBHOOK_PORT {
             return Err(
                 "containers always use namespaces and serve webhooks on their Service's port: remove the \
@@ -129,9 +124,10 @@ impl Executable {
                     .to_owned(),
             );
         }
-        let directory = self.directory.clone().unwrap_or_default();
-        let image = harness_containers::Image::new(&self.words, &directory, &self.environment)?;
-        Ok(image.busy_limit(self.busy_limit).count_readings())
+        let mut image = Image::new(&self.spec)?;
+        image.busy_limit = self.busy_limit;
+        image.counts_readings = true;
+        Ok(image)
     }
 
     pub(super) fn isolation(&self) -> Result<Isolation, String> {
@@ -172,17 +168,9 @@ impl Executable {
         isolation: &Isolation,
         furnish: impl FnOnce(&mut Launch) -> Result<T, Error>,
     ) -> Result<(Launch, T), Error> {
-        let mut launch = Launch::new(&self.words, isolation)?;
+        let mut launch = self.spec.launch(isolation)?;
         let result = furnish(launch.count_readings())?;
-        for (name, value) in &self.environment {
-            match value {
-                Some(value) => launch.env(name, value),
-                None => launch.env_remove(name),
-            };
-        }
-        if let Some(directory) = &self.directory {
-            launch.directory(directory);
-        }
+        self.spec.apply_variables(&mut launch);
         if let Some(limit) = self.busy_limit {
             launch.busy_limit(limit);
         }
@@ -236,13 +224,8 @@ impl From<&str> for Executable {
 /// Takes the program, its arguments, its variables and its directory.
 impl From<&std::process::Command> for Executable {
     fn from(command: &std::process::Command) -> Self {
-        let variables =
-            command.get_envs().map(|(name, value)| (name.into(), value.map(Into::into)));
-        Executable {
-            environment: variables.collect(),
-            directory: command.get_current_dir().map(Into::into),
-            ..Executable::new([command.get_program()].into_iter().chain(command.get_args()))
-        }
+        let spec = Spec { inherits_variables: true, ..command.into() };
+        Executable { spec, ..Executable::new([command.get_program()]) }
     }
 }
 

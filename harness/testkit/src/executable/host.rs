@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use harness_env::Lock;
+use harness_programs::Supervisor;
 use harness_sim::{Process, World};
 use harness_vtime::{Error, Isolation, Sandbox};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -101,7 +102,7 @@ struct Run {
 }
 
 impl Run {
-    /// Starts a child, and the simulated process that owns it. A simulated process could not start it. `name` is
+    /// Starts a child, and the simulated process that owns it. `name` is
     /// its host name, and its name in the log.
     fn spawn(
         &self,
@@ -119,7 +120,7 @@ impl Run {
             furnish(launch)
         });
         let bridge = launch.and_then(|(launch, routes)| {
-            let (child, name) = (launch.spawn()?, name.to_owned());
+            let (child, name) = (Supervisor::start(world, launch)?, name.to_owned());
             Ok((Bridge { world, shared, name, routes, served, inbox }, child))
         });
         let bridge = bridge.map_err(|error| self.shared.failures.send(error.to_string())).ok();

@@ -1,6 +1,6 @@
 //! Tests an operator that is an unchanged program, in any language.
 //!
-//! Each replica is a simulated process that owns a child of `harness-vtime` and passes its bytes on ([`bridge`]). So
+//! Each replica is a simulated process that owns a supervisor of `harness-programs` and passes its bytes on ([`bridge`]). So
 //! a fault that kills or pauses that process, or skews its clock, does the same to the child. Faults, checks and reports
 //! are those of [`operator`](mod@crate::operator).
 

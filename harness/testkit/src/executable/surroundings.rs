@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use harness_vtime::{ASSERTIONS, Error, Launch};
+use harness_vtime::{Error, Launch};
 use serde_json::json;
 
 use super::command::Executable;
@@ -36,9 +36,7 @@ pub(super) fn furnish(launch: &mut Launch, hostname: &str, seed: u64) {
     for name in REMOVED {
         launch.env_remove(name).env_remove(name.to_lowercase());
     }
-    // Python would hold back the lines of a pipe, which then have the wrong time.
-    launch.hostname(hostname).seed(seed).env("HOSTNAME", hostname).env("PYTHONUNBUFFERED", "1");
-    launch.env("KUBECONFIG", "/dev/null").env(ASSERTIONS.0, ASSERTIONS.1);
+    launch.hostname(hostname).seed(seed).env("HOSTNAME", hostname).env("KUBECONFIG", "/dev/null");
 }
 
 /// Prepares a replica of the operator.

@@ -85,7 +85,7 @@ impl Store {
     }
 
     /// Returns a name that no earlier call has returned.
-    pub(crate) fn new_name(&self) -> String {
+    pub fn new_name(&self) -> String {
         self.folders.fetch_add(1, Relaxed).to_string()
     }
 

@@ -39,7 +39,7 @@ impl Scheduler {
             Breakpoint::BeforeHook => process.panicking = Some(tid),
             Breakpoint::AfterHook => {
                 process.panicking = None;
-                self.incidents.push(Incident::Panic { is_in_main_thread: tid == pid });
+                self.incidents.push(Incident::Panic { is_in_main_thread: tid == self.first });
             }
         }
         self.resume(index, 0);
@@ -50,7 +50,7 @@ impl Scheduler {
     pub(super) fn note_unfinished_panic(&mut self, index: usize) {
         let thread = &self.threads[index];
         if self.process(index).panicking == Some(thread.task.tid) {
-            let is_in_main_thread = thread.task.tid == thread.pid;
+            let is_in_main_thread = thread.task.tid == self.first;
             self.incidents.push(Incident::Panic { is_in_main_thread });
         }
     }
@@ -68,25 +68,29 @@ impl Scheduler {
     }
 
     /// Returns the signal of such a fault, if it is the cause of an exit.
-    pub(super) fn fatal_fault(&self, index: usize, exit: Option<Exit>) -> Option<Exit> {
+    fn fatal_fault(&self, index: usize, exit: Option<Exit>) -> Option<i32> {
         let (signal, at) = self.process(index).fault?;
-        (exit == Some(GO_PANIC) && self.clock.elapsed <= at + GO_PANIC_WINDOW)
-            .then_some(Exit::Signal(signal))
+        (exit == Some(GO_PANIC) && self.clock.elapsed <= at + GO_PANIC_WINDOW).then_some(signal)
     }
 
     /// Notes the end of a thread, before it is removed.
     pub(super) fn note_exit(&mut self, index: usize, exit: Option<Exit>) {
         let thread = &self.threads[index];
-        if !self.settings.is_watched || thread.pid == self.first || thread.task.tid != thread.pid {
+        if !self.settings.is_watched || thread.task.tid != thread.pid {
             return;
+        }
+        let is_first = thread.pid == self.first;
+        if let Some(signal) = self.fatal_fault(index, exit) {
+            return self.incidents.push(Incident::Crash { signal, is_first });
         }
         let was_reading =
             thread.withdrawn.is_some_and(|(call, _)| call.number == Call::read as i32);
         let is_first_exiting =
             || self.index(self.first).is_none_or(|first| self.threads[first].task.is_exiting());
         match exit {
+            _ if is_first => {}
             Some(Exit::Signal(signal)) if Exit::Signal(signal).is_crash() => {
-                self.incidents.push(Incident::Crash { signal });
+                self.incidents.push(Incident::Crash { signal, is_first });
             }
             Some(Exit::Signal(libc::SIGKILL)) if !was_reading && is_first_exiting() => {
                 self.incidents.push(Incident::Orphan);

@@ -230,7 +230,6 @@ impl Scheduler {
     }
 
     fn remove(&mut self, index: usize, exit: Option<Exit>) {
-        let exit = self.fatal_fault(index, exit).or(exit);
         self.note_unfinished_panic(index);
         self.note_exit(index, exit);
         let Thread { task, pid, is_leaving, .. } = self.threads.remove(index);

@@ -46,7 +46,7 @@ use files::{Files, Overlay};
 use program::Program;
 
 thread_local! {
-    /// The programs that this thread [drives](crate::Child::drive).
+    /// The programs that this thread [drives](crate::Child::enter_run).
     static DRIVEN: RefCell<Vec<Weak<Lock<Scheduler>>>> = const { RefCell::new(Vec::new()) };
 }
 

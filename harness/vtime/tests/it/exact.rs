@@ -36,7 +36,7 @@ fn with_seed(mut launch: Launch, seed: u64) -> (Vec<String>, bool) {
     let mut child = launch.spawn().unwrap();
     let (lines, exit) = finish(&mut child, Duration::ZERO).unwrap();
     assert_eq!(exit, Some(Exit::Status(0)), "{lines:#?}");
-    (lines, child.advance(at(Duration::from_secs(1000))).unwrap().is_exact)
+    (lines, child.advance(at(Duration::from_secs(1000))).unwrap().doubt.is_none())
 }
 
 /// Returns the lines of a program, which have to be the same in three exact runs.

@@ -32,7 +32,7 @@ fn points_keep_arguments_and_let_stacks_grow_and_the_collector_run() {
     let mut now = Duration::ZERO;
     let last = loop {
         let rest = child.advance(at(now)).unwrap();
-        assert!(rest.is_exact);
+        assert_eq!(rest.doubt, None);
         match rest.deadline.filter(|_| rest.exit.is_none()) {
             Some(deadline) => now = deadline,
             None => break rest.events,

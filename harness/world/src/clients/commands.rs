@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use harness_checkers::Violation;
 use harness_env::Env;
+use harness_programs::Line;
 use harness_scenario::commands::{Check, Client};
 use harness_scenario::outcome::{self, FailureReason};
 use harness_scenario::{Scenario, ViolationDetail};
@@ -16,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::journeys::send_at_rate;
 use super::printed::{Printed, Reader};
 use crate::base::unit::{Unit, program, stop_requested, unless_stopped};
-use crate::programs::{Programs, Role, Spec};
+use crate::programs::{self, Programs, Role, Spec};
 use crate::record::telemetry::Located;
 
 /// The name of the violation if a client fails.
@@ -75,14 +76,15 @@ async fn run_client(
     stop: impl Future<Output = ()> + Send,
 ) {
     let spec = Spec::of(&client.name, &client.command).with_role(Role::Client);
-    let ended = programs.run_client(env, &spec, stop, &mut |output| reader.read(output)).await;
+    let mut read = |output: &[u8]| reader.read(output);
+    let ended = programs.run(env, &spec, stop, programs::Reader::Client(&mut read)).await;
     let label = format!("{} on {}", client.name, client.command.machine);
     programs.check_started(&label, &ended).await;
     if ended.exit != Exit::Status(0) && !ended.is_asked {
         let text = format!("{label} ends with {}", ended.describe());
         let violation = Violation { checker: CLIENT.to_owned(), text, data_loss: false };
-        let detail = ended.detail(CLIENT, programs.now());
-        programs.record_violation((violation, detail), &label, Some(&ended));
+        let detail = programs.detail(CLIENT, &ended);
+        programs.record_violation((violation, detail), &label, Some(&ended.log));
     }
 }
 
@@ -94,11 +96,18 @@ async fn request(
     patience: Duration,
 ) -> Option<(Located, String)> {
     let (reason, detail, text) =
-        match timeout(patience, programs.run(&env, &spec, pending(), |_| Ok(()))).await {
+        match timeout(patience, programs.run(&env, &spec, pending(), programs::Reader::None)).await
+        {
             Ok(ended) if ended.exit == Exit::Status(0) => return None,
             Ok(ended) => {
                 programs.check_started(&format!("the journey {}", spec.name), &ended).await;
-                (FailureReason::Error, ended.exit.to_string(), ended.describe_briefly())
+                // A short command names what went wrong in its first line.
+                let line = ended.log.lines().next().map(Line::message);
+                (
+                    FailureReason::Error,
+                    ended.exit.to_string(),
+                    line.unwrap_or(ended.exit.to_string()),
+                )
             }
             Err(_) => (FailureReason::TimedOut, String::new(), "no answer".to_owned()),
         };
@@ -135,7 +144,9 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
     let label = format!("the check {}", check.name);
     let detail = ViolationDetail::at(programs.now());
     let spec = Spec::of(&label, &check.command).with_role(Role::Check);
-    let ended = timeout(check.within, programs.run(&env, &spec, pending(), |_| Ok(()))).await.ok();
+    let ended = timeout(check.within, programs.run(&env, &spec, pending(), programs::Reader::None))
+        .await
+        .ok();
     let (text, data_loss) = match &ended {
         Some(ended) if ended.exit == Exit::Status(0) => return Ok(()),
         Some(ended) => {
@@ -146,6 +157,6 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
         None => (format!("it has not ended within {} s", check.within.as_secs()), false),
     };
     let violation = Violation { checker: check.name, text, data_loss };
-    programs.record_violation((violation, detail), &label, ended.as_ref());
+    programs.record_violation((violation, detail), &label, ended.as_ref().map(|it| &it.log));
     Ok(())
 }

@@ -4,13 +4,14 @@ use std::future::pending;
 use std::time::Duration;
 
 use harness_env::Env;
+use harness_programs::Ending;
 use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::COMMAND_UNDONE;
-use harness_vtime::{Child, Exit, Interior};
-use tokio::sync::{oneshot, watch};
+use harness_vtime::Exit;
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::{Ended, Programs, Role, Spec};
+use super::{Programs, Reader, Role, Spec};
 
 /// The time limit of a command, and of the one that undoes it.
 pub(super) const COMMAND_TIME: Duration = Duration::from_secs(60);
@@ -20,28 +21,6 @@ const ROLE_TIME: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(1);
 /// The characters of a command that an event has.
 const SHOWN_MAX: usize = 60;
-
-/// The container of the supervised program of a machine.
-#[derive(Clone)]
-pub(super) struct Container {
-    pub interior: Interior,
-    /// Its sender ends with the program.
-    life: watch::Receiver<()>,
-}
-
-impl Container {
-    pub fn is_alive(&self) -> bool {
-        self.life.has_changed().is_ok()
-    }
-}
-
-/// Waits until the program of a container has ended; forever without a container.
-pub(super) async fn end_of(container: Option<Container>) {
-    match container {
-        Some(mut container) => _ = container.life.changed().await,
-        None => pending().await,
-    }
-}
 
 /// The end of a command.
 enum Completion {
@@ -60,21 +39,8 @@ pub(crate) fn quote(command: &str) -> String {
 }
 
 impl Programs {
-    /// Lets commands run in the container of a program, until the result is dropped.
-    pub(super) fn admit_commands(&self, machine: &str, child: &Child) -> watch::Sender<()> {
-        let (sender, life) = watch::channel(());
-        let container =
-            child.interior().map(|interior| (machine.to_owned(), Container { interior, life }));
-        self.0.state.lock().containers.extend(container);
-        sender
-    }
-
-    pub(super) fn container(&self, machine: &str) -> Option<Container> {
-        self.0.state.lock().containers.get(machine).filter(|it| it.is_alive()).cloned()
-    }
-
     /// Returns whether a command of a step has run on the machine of a program since that began.
-    pub(super) fn was_commanded(&self, machine: &str, ended: &Ended) -> bool {
+    pub(super) fn was_commanded(&self, machine: &str, ended: &Ending) -> bool {
         self.0.state.lock().commanded.get(machine).is_some_and(|at| *at >= ended.began)
     }
 
@@ -156,28 +122,21 @@ impl Programs {
         limit: Duration,
         sender: oneshot::Sender<Completion>,
     ) {
-        let (mut child, container) = self.spawn(env, spec).await;
-        let is_guest = container.is_some();
-        let run = async {
-            let first = timeout(limit, self.drive(env, spec, &mut child, pending(), |_| Ok(())));
-            let Ok(ended) = first.await else {
-                let why = format!("has not ended within {} s", limit.as_secs());
-                return drop(sender.send(Completion::Failed(why)));
-            };
-            let label =
-                format!("the {} on {}", spec.name.replacen('-', " ", 1), env.identity().machine);
-            self.check_started(&label, &ended).await;
-            let _ = sender.send(match ended.exit {
-                Exit::Status(0) => Completion::Succeeded,
-                Exit::Status(1) if ended.error_line().is_none() => Completion::False,
-                _ => Completion::Failed(format!("ends with {}", ended.describe())),
-            });
-            if is_guest {
-                // What it has started in the background stays in the container.
-                child.linger();
-                self.drive(env, spec, &mut child, pending(), |_| Ok(())).await;
-            }
+        let mut command = self.spawn(env, spec).await;
+        let run = self.drive(env, spec, &mut command, pending(), Reader::None);
+        let Ok(ended) = timeout(limit, run).await else {
+            let why = format!("has not ended within {} s", limit.as_secs());
+            return drop(sender.send(Completion::Failed(why)));
         };
-        tokio::select! { biased; () = end_of(container) => {}, () = run => {} }
+        let label =
+            format!("the {} on {}", spec.name.replacen('-', " ", 1), env.identity().machine);
+        self.check_started(&label, &ended).await;
+        let _ = sender.send(match ended.exit {
+            _ if ended.is_asked => Completion::Interrupted,
+            Exit::Status(0) => Completion::Succeeded,
+            Exit::Status(1) if ended.error_line().is_none() => Completion::False,
+            _ => Completion::Failed(format!("ends with {}", ended.describe())),
+        });
+        self.linger(env, spec, &mut command).await;
     }
 }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use harness_programs::Ending;
 use harness_scenario::outcome::DownServer;
 use harness_scenario::outcome::event_kind::PROGRAM_EXITED;
 use harness_vtime::Exit;
 
 use super::ending::LOOP_PAUSE;
-use super::{Ended, Programs, Role, Spec};
+use super::{Programs, Role, Spec};
 
 #[derive(Default)]
 pub(super) struct Exits {
@@ -56,7 +57,7 @@ impl Exits {
 
 impl Programs {
     /// Returns whether a program is not restarted: it has succeeded, and no command can have stopped it.
-    pub(super) fn stays_stopped(&self, machine: &str, spec: &Spec, ended: &Ended) -> bool {
+    pub(super) fn stays_stopped(&self, machine: &str, spec: &Spec, ended: &Ending) -> bool {
         spec.role == Role::Server
             && ended.exit == Exit::Status(0)
             && !ended.is_asked
@@ -68,7 +69,7 @@ impl Programs {
     }
 
     /// Records an exit that the supervisor did not ask for.
-    pub(super) fn note_exit(&self, machine: &str, spec: &Spec, ended: &Ended) {
+    pub(super) fn note_exit(&self, machine: &str, spec: &Spec, ended: &Ending) {
         let server = spec.label(machine);
         let stays_stopped = self.stays_stopped(machine, spec, ended);
         let time = self.0.request.scenario.calendar.time(self.now());
@@ -78,7 +79,7 @@ impl Programs {
                 ended.describe()
             ),
             server: server.clone(),
-            exit: ended.detail(&spec.name, self.now()),
+            exit: self.detail(&spec.name, ended),
             silent: stays_stopped && !self.has_damaged_disk(machine),
         };
         let at = self.0.world.now();
@@ -96,7 +97,7 @@ impl Programs {
     }
 
     /// Puts an exit that is not a crash on the timeline.
-    pub(super) fn log_exit(&self, machine: &str, spec: &Spec, ended: &Ended) {
+    pub(super) fn log_exit(&self, machine: &str, spec: &Spec, ended: &Ending) {
         let server = spec.label(machine);
         let stays_stopped = self.stays_stopped(machine, spec, ended);
         let sequel = if stays_stopped { " and stays stopped" } else { "" };

@@ -1,13 +1,13 @@
 //! Looks inside the real programs of a run that has stopped: copies their disks, and runs the user's commands.
 
-use std::future::pending;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use harness_containers::{Container, Runtime};
+use harness_programs::Unattended;
 use harness_scenario::suggest;
-use harness_vtime::{Child, Damage, Event, Exit, Forward, Host, Stream, export_files};
+use harness_vtime::{Damage, Exit, Forward, Stream, export_files};
 use mini_apiserver::kubelet::engine::Output;
 use mini_apiserver::rest_client::accessors;
 use tokio::sync::oneshot;
@@ -106,13 +106,8 @@ impl Programs {
         spec.forward = Some(print);
         let (programs, world, (sender, result)) = (self.clone(), self.0.world, oneshot::channel());
         world.start(machine, "exec", move |env| async move {
-            let (mut child, container) = programs.spawn(&env, &spec).await;
-            let mut host = Unattended;
-            let exit = tokio::select! {
-                biased;
-                () = super::command::end_of(container) => Ok(None),
-                exit = child.drive(world, &env, &mut host) => exit.map(Some),
-            };
+            let ending = programs.spawn(&env, &spec).await.run(&env, &mut Unattended).await;
+            let exit = ending.map(|ending| Some(ending.exit).filter(|_| !ending.is_asked));
             let _ = sender.send(exit.map_err(|error| error.to_string()));
             Ok(())
         });
@@ -133,17 +128,4 @@ async fn exec_in_container(
         }
         _ => None,
     })
-}
-
-/// The host of a command that has no input, and whose output is forwarded.
-struct Unattended;
-
-impl Host for Unattended {
-    async fn take(&mut self, _: Event) {}
-
-    fn doubt(&mut self, _: &str) {}
-
-    async fn give(&mut self, _: &mut Child) {
-        pending().await
-    }
 }

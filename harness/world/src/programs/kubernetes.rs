@@ -8,7 +8,7 @@ use harness_scenario::given_programs::KUBERNETES;
 use harness_scenario::outcome::event_kind::LEADER_ACQUIRED;
 use harness_scenario::{Action, ChangeAction, Scenario, Settings};
 
-use super::{Programs, Spec};
+use super::{Programs, Reader, Spec};
 use crate::base::unit::{Program, program, stop_requested};
 
 /// The release whose kubelets and generated objects fit a real control plane.
@@ -79,20 +79,21 @@ impl Programs {
             let (programs, plane, own) = (programs.clone(), plane.clone(), own.clone());
             async move {
                 let (lock, identity) = (own.0.component.name(), &env.identity().machine);
-                let (mut child, _tasks) = match plane.spawn(&env, &own.0, &own.1).await {
+                let (mut supervisor, _tasks) = match plane.spawn(&env, &own.0, &own.1).await {
                     Ok(started) => started,
                     Err(error) => programs.fail(format!("{lock} on {identity}: {error}")).await,
                 };
-                let on_line = |line: &str| {
+                let mut on_line = |line: &str| {
                     if line.to_lowercase().contains("successfully acquired lease") {
                         let kind = LEADER_ACQUIRED;
                         tracing::info!(kind, lock, identity, "{identity} leads {lock}");
                     }
-                    Ok(())
                 };
                 let (spec, stop) =
                     (Spec::of(lock, &Command::default()), stop_requested(&mut stop_signal));
-                let ended = programs.drive(&env, &spec, &mut child, stop, on_line).await;
+                let ended = programs
+                    .drive(&env, &spec, &mut supervisor, stop, Reader::Lines(&mut on_line))
+                    .await;
                 programs.conclude(identity, &spec, &ended).await
             }
         })

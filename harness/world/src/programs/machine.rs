@@ -6,10 +6,11 @@
 use std::collections::btree_map::Entry;
 use std::io;
 
+use harness_programs::Machine;
 use harness_scenario::commands::Command;
 use harness_scenario::outcome::event_kind::DISK_WRITES_LOST;
 use harness_sim::World;
-use harness_vtime::{Damage, Interface, Loss, Machine};
+use harness_vtime::{Damage, Interface, Loss};
 use tokio::sync::watch;
 
 use super::{Programs, Role, Spec};

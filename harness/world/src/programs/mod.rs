@@ -1,11 +1,11 @@
 //! Real programs as the processes of simulated machines.
 //!
-//! Each is a container with the files of this machine, in virtual time (`harness-vtime`). A simulated process drives
+//! Each is a container with the files of this machine, in virtual time (`harness-programs`). A simulated process drives
 //! it, so kills, pauses, power losses and the faults of the network apply to it as to any other.
 //!
 //! * `surroundings`: the files, names, users and variables that a program sees
 //! * `machine`: the address and the disk, from one boot to the next
-//! * `process`: one run of a program; `ending`: what its end means; `exits`: who is down; `ansi`: its colour codes
+//! * `process`: one run of a program; `ending`: what its end means; `exits`: who is down
 //! * [`member`]: a real etcd as a member; [`kubernetes`]: the programs of the masters; `trap`: the fault of that name
 //! * `command`: the commands of steps and roles; `damage`: faults of files; `assertions`: those of the programs
 //! * `pods`: real programs for the images of manifests; `api_writes`: their writes; `notices`: their output and exits
@@ -38,6 +38,7 @@ use std::time::Duration;
 use harness_checkers::Violation;
 use harness_containers::{Assertions, Runtime};
 use harness_env::Lock;
+use harness_programs::Container;
 use harness_scenario::commands::{Command, Points};
 use harness_scenario::outcome::RealPrograms;
 use harness_scenario::outcome::history::History;
@@ -49,7 +50,7 @@ use tokio::sync::watch;
 use crate::record::leaders::Leaders;
 pub(crate) use command::quote;
 pub(crate) use damage::Damage;
-pub(crate) use process::Ended;
+pub(crate) use process::Reader;
 use surroundings::Surroundings;
 
 /// The real programs of a run. Clones share them.
@@ -80,7 +81,7 @@ struct State {
     /// The end of the last kill, pause or power loss of any process. The simulator does not list those as faults.
     disturbed_until: Duration,
     /// The container of each supervised program.
-    containers: BTreeMap<String, command::Container>,
+    containers: BTreeMap<String, Container>,
     /// When a command of a step has last begun or ended on each machine.
     commanded: BTreeMap<String, Duration>,
     assertions: Assertions,

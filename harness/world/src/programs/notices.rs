@@ -10,7 +10,7 @@ use mini_apiserver::rest_client::accessors;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Programs;
-use super::ending::{FAILED_STARTS_MAX, LINES_SHOWN, fails_at_every_start, message};
+use super::ending::{FAILED_STARTS_MAX, fails_at_every_start};
 use crate::base::wording::info_with_detail;
 
 /// What is known of each container, by its name.
@@ -19,8 +19,6 @@ pub(crate) struct Containers(BTreeMap<String, Known>);
 
 #[derive(Default)]
 struct Known {
-    /// The last lines of its present run that are not empty.
-    lines: Vec<String>,
     /// The number of its failures in a row, and the error for the last one.
     failures: u32,
     error: String,
@@ -38,22 +36,21 @@ impl Containers {
             match notices.recv().await.expect("the runtime has a sender") {
                 Notice::Line(container, _, line) => {
                     tracing::info!(kind = "program.output", container = container.label, "{line}");
-                    let line = harness_vtime::ansi::strip(&line).into_owned();
-                    let lines = &mut self.0.entry(container.name.clone()).or_default().lines;
-                    lines.extend(Some(line).filter(|it| !it.trim().is_empty()));
-                    lines.drain(..lines.len().saturating_sub(LINES_SHOWN));
                 }
-                Notice::Exited(it, _, Exit::Status(0)) if it.is_task => _ = self.0.remove(&it.name),
-                Notice::Exited(container, _, exit) => {
+                Notice::Exited(it, _, ending) if it.is_task && ending.is_success() => {
+                    self.0.remove(&it.name);
+                }
+                Notice::Exited(container, _, ending) => {
                     let known = self.0.entry(container.name.clone()).or_default();
                     let (label, pod) = (&container.label, accessors::key(&container.pod()));
-                    let last = known.lines.last().filter(|_| matches!(exit, Exit::Status(1..128)));
-                    let last = last.map(|it| format!(", after the line `{}`", message(it)));
+                    let exit = ending.exit;
+                    let last = ending.log.last().filter(|_| matches!(exit, Exit::Status(1..128)));
+                    let last = last.map(|line| format!(", after the line `{}`", line.message()));
                     let last = last.unwrap_or_default();
                     let detail = format!("{exit}{last}");
                     info_with_detail!(format!("{label} ends"), detail, kind = PROGRAM_EXITED, pod);
                     known.failures += 1;
-                    known.error = fails_at_every_start(label, exit, known.lines.drain(..));
+                    known.error = fails_at_every_start(label, &ending);
                 }
                 Notice::Warning(text) if warnings.insert(text.clone()) => {
                     tracing::info!(kind = PROGRAM_WARNING, "{text}");

@@ -3,12 +3,12 @@
 //! Their pods reach the API as in a real cluster, at the address of its Service and over TLS. The load balancer of the
 //! apiservers ends the TLS, so the requests share the fate of all others.
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use harness_containers::{Container, Image, Notice, Runtime, Selector, api_certificate};
+use harness_containers::{Container, Notice, Runtime, Selector, api_certificate};
 use harness_env::Env;
+use harness_programs::{Image, Spec};
 use harness_scenario::{Action, ObjectAction, Scenario};
 use harness_sim::World;
 use mini_apiserver::rest_client::accessors;
@@ -34,8 +34,8 @@ pub(crate) type ProgramImages = Vec<(Selector, Arc<Image>)>;
 pub(crate) fn find(scenario: &Scenario) -> Result<ProgramImages, String> {
     crate::services::pods::real_pods::check_simulated_roles(scenario)?;
     let find = |image: &harness_scenario::manifests::ImageProgram| {
-        let command: Vec<OsString> = image.command.iter().map(OsString::from).collect();
-        let found = Image::new(&command, &image.directory, &[]);
+        let directory = Some(image.directory.clone());
+        let found = Image::new(&Spec { directory, ..Spec::new(&image.command) });
         let found = found.map_err(|why| format!("the image `{}`: {why}", image.name))?;
         Ok((Selector(image.name.clone()), Arc::new(found)))
     };

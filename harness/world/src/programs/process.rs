@@ -1,19 +1,17 @@
 //! One run of a program on a machine.
 
-use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use futures_util::future::OptionFuture;
+use futures_util::FutureExt;
+use futures_util::future::Fuse;
 use harness_env::Env;
-use harness_vtime::{Child, Event, Exit, Host, Launch, Points, Rest, ansi};
+use harness_programs::{Container, Crash, Ending, Machine, Owner, Supervisor, ansi};
+use harness_vtime::{Child, Error, Exit, Launch, Points, Rest};
 
-use super::command::Container;
 use super::trap::Traps;
 use super::{Programs, Role, Shared, Spec};
 
-/// The number of lines that are kept for a message. The traceback of a crash can be long.
-const LINES_MAX: usize = 500;
 /// The lines of JSON that each client adds to the events. Later ones enter only the digest and the history, which
 /// needs a tenth of the memory for them.
 const RECORDS_MAX: usize = 5000;
@@ -21,62 +19,48 @@ const RECORDS_MAX: usize = 5000;
 /// preempt it cost time and change nothing.
 const FOR_POINTS: [(&str, &str); 2] = [("GOMAXPROCS", "2"), ("GODEBUG", "asyncpreemptoff=1")];
 
-/// The end of a program.
-pub(crate) struct Ended {
-    pub exit: Exit,
-    /// Whether it was told to stop.
-    pub is_asked: bool,
-    /// The virtual time of its start.
-    pub(super) began: Duration,
-    /// Its last lines, each with its time from the scenario's zero.
-    pub(super) lines: VecDeque<(f64, String)>,
-}
-
 /// Takes a client's raw output, because the lines of events are cut. An error ends the run.
 type OnOutput<'a> = &'a mut (dyn FnMut(&[u8]) -> Result<(), String> + Send);
 
+/// Where the output of a program goes, besides the events.
+pub(crate) enum Reader<'a> {
+    None,
+    Lines(&'a mut (dyn FnMut(&str) + Send)),
+    Client(OnOutput<'a>),
+}
+
 /// The machine around a program.
-struct Machine<'a, Stop, OnLine> {
+struct Run<'a, 'r, Stop> {
     programs: &'a Programs,
     /// The name of the program in messages.
     label: String,
     began: Duration,
-    lines: VecDeque<(f64, String)>,
     /// The number of lines of a client that look like JSON.
     records: usize,
-    on_line: OnLine,
-    on_output: Option<OnOutput<'a>>,
-    /// `None` once the program was told to stop.
-    stop: Option<Pin<&'a mut Stop>>,
+    reader: Reader<'r>,
+    stop: Pin<&'a mut Fuse<Stop>>,
     traps: Traps,
     /// Whether it is meant to pause at points, and has none so far.
     lacks_points: bool,
 }
 
-impl<Stop, OnLine> Host for Machine<'_, Stop, OnLine>
-where
-    Stop: Future<Output = ()> + Send,
-    OnLine: FnMut(&str) -> Result<(), String> + Send,
-{
-    async fn take(&mut self, event: Event) {
-        let Event::Line(line) = event else { return };
-        let is_record = self.on_output.is_some() && line.starts_with('{');
+impl<Stop: Future<Output = ()> + Send> Owner for Run<'_, '_, Stop> {
+    fn line(&mut self, line: &str) {
+        let is_record = matches!(self.reader, Reader::Client(_)) && line.starts_with('{');
         self.records += usize::from(is_record);
         if is_record && self.records > RECORDS_MAX {
             tracing::debug!(kind = "program.line", "{line}");
         } else {
             tracing::info!(kind = "program.line", "{line}");
         }
-        let line = ansi::strip(&line).into_owned();
-        if let Err(why) = (self.on_line)(&line) {
-            return self.programs.fail(format!("{}: {why}", self.label)).await;
+        if let Reader::Lines(read) = &mut self.reader {
+            read(&ansi::strip(line));
         }
-        let Shared { world, request, .. } = &*self.programs.0;
-        self.lines.drain(..self.lines.len().saturating_sub(LINES_MAX - 1));
-        self.lines.push_back((request.scenario.calendar.offset_of(world.wall()), line));
     }
 
-    fn report(&mut self, line: &str) {
+    fn worker_crash(&mut self, _: Crash) {}
+
+    fn assertion(&mut self, line: &str) {
         let Shared { world, state, .. } = &*self.programs.0;
         state.lock().assertions.read(line, &self.label, (world.now(), world.wall().0));
     }
@@ -87,7 +71,7 @@ where
     }
 
     async fn inspect(&mut self, child: &mut Child, rest: &Rest) -> bool {
-        if let Some(read) = &mut self.on_output {
+        if let Reader::Client(read) = &mut self.reader {
             // A client that is killed can leave a part of a line.
             let last: &[u8] = if rest.exit == Some(Exit::Status(0)) { b"\n" } else { b"" };
             if let Err(why) = read(&rest.output).and_then(|()| read(last)) {
@@ -108,45 +92,29 @@ where
         false
     }
 
-    async fn give(&mut self, child: &mut Child) {
+    async fn input(&mut self, child: &mut Child) {
         tokio::select! {
             biased;
-            Some(()) = OptionFuture::from(self.stop.as_mut()) => {
-                self.stop = None;
-                child.terminate();
-            }
+            () = &mut self.stop => child.terminate(),
             Some(order) = self.traps.orders.recv() => self.traps.set(child, order),
-            else => std::future::pending().await,
         }
     }
 }
 
 impl Programs {
     /// Runs a program on the machine of `env`. It gets `SIGTERM` when `stop` ends, and is killed when this is dropped.
-    /// `on_line` gets each line of its output, and ends the run with an error.
     pub async fn run(
         &self,
         env: &Env,
         spec: &Spec,
         stop: impl Future<Output = ()> + Send,
-        on_line: impl FnMut(&str) -> Result<(), String> + Send,
-    ) -> Ended {
-        let (mut child, _) = self.spawn(env, spec).await;
-        let _entrance =
-            spec.is_supervised().then(|| self.admit_commands(&env.identity().machine, &child));
-        self.drive(env, spec, &mut child, stop, on_line).await
-    }
-
-    /// As [`Programs::run`], for a client.
-    pub async fn run_client(
-        &self,
-        env: &Env,
-        spec: &Spec,
-        stop: impl Future<Output = ()> + Send,
-        on_output: OnOutput<'_>,
-    ) -> Ended {
-        let (mut child, _) = self.spawn(env, spec).await;
-        self.host(env, spec, &mut child, stop, |_| Ok(()), Some(on_output)).await
+        reader: Reader<'_>,
+    ) -> Ending {
+        let mut supervisor = self.spawn(env, spec).await;
+        if let Some(container) = spec.is_supervised().then(|| supervisor.container()).flatten() {
+            self.0.state.lock().containers.insert(env.identity().machine.clone(), container);
+        }
+        self.drive(env, spec, &mut supervisor, stop, reader).await
     }
 
     /// As [`Programs::run`], for a program that has started.
@@ -154,74 +122,80 @@ impl Programs {
         &self,
         env: &Env,
         spec: &Spec,
-        child: &mut Child,
+        supervisor: &mut Supervisor,
         stop: impl Future<Output = ()> + Send,
-        on_line: impl FnMut(&str) -> Result<(), String> + Send,
-    ) -> Ended {
-        self.host(env, spec, child, stop, on_line, None).await
+        reader: Reader<'_>,
+    ) -> Ending {
+        let stop = pin!(stop.fuse());
+        let mut run = self.owner(env, spec, stop, reader);
+        let result = supervisor.run(env, &mut run).await;
+        self.or_fail(&run.label, result).await
     }
 
-    async fn host(
-        &self,
+    /// Runs what a command has started in the background.
+    pub(super) async fn linger(&self, env: &Env, spec: &Spec, command: &mut Supervisor) {
+        let stop = pin!(std::future::pending().fuse());
+        let mut run = self.owner(env, spec, stop, Reader::None);
+        let result = command.linger(env, &mut run).await;
+        self.or_fail(&run.label, result).await;
+    }
+
+    fn owner<'a, 'r, Stop>(
+        &'a self,
         env: &Env,
         spec: &Spec,
-        child: &mut Child,
-        stop: impl Future<Output = ()> + Send,
-        on_line: impl FnMut(&str) -> Result<(), String> + Send,
-        on_output: Option<OnOutput<'_>>,
-    ) -> Ended {
-        let (world, name, stop) = (self.0.world, &env.identity().machine, pin!(stop));
-        let mut machine = Machine {
+        stop: Pin<&'a mut Fuse<Stop>>,
+        reader: Reader<'r>,
+    ) -> Run<'a, 'r, Stop> {
+        let machine = &env.identity().machine;
+        let label = spec.label(machine);
+        self.0.state.lock().exits.note_start(&label);
+        Run {
             programs: self,
-            label: spec.label(name),
-            began: world.now(),
-            lines: VecDeque::new(),
+            label,
+            began: self.0.world.now(),
             records: 0,
-            on_line,
-            on_output: on_output.map(|it| it as OnOutput<'_>),
-            stop: Some(stop),
-            traps: self.traps_of(name, spec),
+            reader,
+            stop,
+            traps: self.traps_of(machine, spec),
             lacks_points: spec.points.pauses > 0.0,
-        };
-        self.0.state.lock().exits.note_start(&machine.label);
-        let result = child.drive(world, env, &mut machine).await;
-        let Machine { label, began, lines, stop, .. } = machine;
+        }
+    }
+
+    async fn or_fail<T>(&self, label: &str, result: Result<T, Error>) -> T {
         match result {
-            Ok(exit) => {
-                Ended { exit: child.intended_exit(exit), is_asked: stop.is_none(), began, lines }
-            }
+            Ok(value) => value,
             Err(error) => self.fail(format!("{label}: {error}")).await,
         }
     }
 
-    /// Starts a program. Also returns the container of another one, if it runs in that.
-    pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> (Child, Option<Container>) {
-        let (machine, interface) = self.boot(&env.identity().machine).await;
+    /// Starts a program. A command runs in the container of its machine's program, if there is one.
+    pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> Supervisor {
+        let (world, name) = (self.0.world, &env.identity().machine);
+        let (machine, interface) = self.boot(name).await;
         loop {
-            let container =
-                self.container(&env.identity().machine).filter(|_| spec.role == Role::Command);
-            let launch = self.prepare(env, spec, &machine, container.as_ref()).await;
-            match launch.spawn_in(self.0.world).await {
-                Ok(mut child) => {
-                    child.join(&interface);
-                    return (child, container);
+            let container = self.0.state.lock().containers.get(name).cloned();
+            let container = container.filter(|it| spec.role == Role::Command && it.is_alive());
+            let launch = self.prepare(env, spec, &machine, container.is_some()).await;
+            let (own, program) = (container.clone(), spec.words[0].clone().into());
+            let started = harness_programs::in_director(world, move || match own {
+                Some(container) => container.exec(world, launch, program),
+                None => Supervisor::start(world, launch),
+            });
+            match started.await {
+                Ok(mut supervisor) => {
+                    supervisor.child.join(&interface);
+                    return supervisor;
                 }
-                Err(_) if container.is_some_and(|it| !it.is_alive()) => {}
+                Err(_) if container.is_some_and(|it: Container| !it.is_alive()) => {}
                 Err(error) => self.fail(error).await,
             }
         }
     }
 
-    async fn prepare(
-        &self,
-        env: &Env,
-        spec: &Spec,
-        machine: &harness_vtime::Machine,
-        container: Option<&Container>,
-    ) -> Launch {
+    async fn prepare(&self, env: &Env, spec: &Spec, machine: &Machine, is_guest: bool) -> Launch {
         let name = &env.identity().machine;
-        let interior = container.map(|container| container.interior.clone());
-        let mut launch = match self.0.surroundings.launch(spec, name, machine, interior) {
+        let mut launch = match self.0.surroundings.launch(spec, name, machine, is_guest) {
             Ok(launch) => launch,
             Err(why) => self.fail(why).await,
         };

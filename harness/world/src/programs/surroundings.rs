@@ -9,12 +9,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
+use harness_programs::{Machine, new_store};
 use harness_scenario::outcome::history::History;
 use harness_scenario::{Request, commands};
 use harness_sim::World;
-use harness_vtime::{
-    ASSERTIONS, Base, Directory, Interior, Isolation, Launch, Machine, Network, Record, Root, Store,
-};
+use harness_vtime::{Base, Directory, Launch, Network, Record, Root, Store};
 
 use super::{Role, Spec};
 use crate::record::telemetry::{self, Connection, Fate};
@@ -93,10 +92,7 @@ impl Directory for Addresses {
 impl Surroundings {
     pub fn new(request: &Request, addresses: Vec<(String, IpAddr)>) -> Result<Self, String> {
         let (scenario, settings) = (&request.scenario, &request.settings);
-        if let Isolation::None { reason } = harness_vtime::probe().map_err(|it| it.to_string())? {
-            return Err(reason);
-        }
-        let store = Arc::new(Store::new().map_err(|error| error.to_string())?);
+        let store = new_store().map_err(|error| error.to_string())?;
         let hosts = addresses.iter().map(|(name, ip)| format!("{ip} {name}\n"));
         let hosts: String = ["127.0.0.1 localhost\n".to_owned()].into_iter().chain(hosts).collect();
         let prepare = || {
@@ -114,7 +110,7 @@ impl Surroundings {
             .programs()
             .flat_map(|(_, path)| [Some(path.to_owned()), path.canonicalize().ok()]);
         let needed: Vec<PathBuf> = given.flatten().chain(folders.clone()).collect();
-        let mut variables = BTreeMap::from([(ASSERTIONS.0.to_owned(), ASSERTIONS.1.into())]);
+        let mut variables = BTreeMap::new();
         variables.insert("PATH".to_owned(), std::env::join_paths(folders).unwrap_or(own));
         let used = settings.iter().filter(|(name, _)| scenario.parameters.contains(*name));
         variables.extend(used.map(|(name, it)| (commands::variable(name), it.to_string().into())));
@@ -168,19 +164,17 @@ impl Surroundings {
         accessed.is_ok_and(|time| time > UNIX_EPOCH)
     }
 
-    /// Prepares the start of a program on a machine, in a container that runs or in a new one.
+    /// Prepares the start of a program on a machine, which gets a new container unless it `is_guest` in another one.
     pub fn launch(
         &self,
         spec: &Spec,
         name: &str,
         machine: &Machine,
-        container: Option<Interior>,
+        is_guest: bool,
     ) -> Result<Launch, String> {
-        let mut launch = machine.launch(&spec.words, name).map_err(|error| error.to_string())?;
-        let program = PathBuf::from(&spec.words[0]);
-        if let Some(container) = container {
-            launch.inside(container, program);
-        } else {
+        let command = harness_programs::Spec::new(&spec.words);
+        let mut launch = machine.launch(&command, name).map_err(|error| error.to_string())?;
+        if !is_guest {
             let ids = self.users.get(name).copied().unwrap_or_default();
             let root = self.root(machine, ids[0] == 0).and_then(|mut root| {
                 if spec.role == Role::Check {
@@ -190,7 +184,7 @@ impl Surroundings {
                 Ok(root)
             });
             let root = root.map_err(|error| format!("cannot create its files: {error}"))?;
-            launch.root(Arc::new(root), ids, program);
+            launch.root(Arc::new(root), ids, PathBuf::from(&spec.words[0]));
         }
         self.variables.iter().for_each(|(name, value)| _ = launch.env(name, value));
         launch.env("MACHINE", name).env("NUMBER", spec.number.to_string());

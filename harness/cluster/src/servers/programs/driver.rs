@@ -7,19 +7,18 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
+use harness_programs::{Container, Executable, Machine, Supervisor};
 use harness_sim::Process;
-use harness_sim::program_driver::{Driving, driver_env, outside};
-use harness_vtime::{Child, Disk, Interface, Interior, Launch, Machine, Neighbours, Root};
+use harness_sim::program_driver::{Driving, driver_env};
+use harness_vtime::{Disk, Interface, Launch, Neighbours, Root};
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
 use super::Program;
-use super::bytecode::compile_once;
-use super::container::Executable;
-use super::drives::{Drive, HostRoot, programs};
+use super::drives::{Drive, programs};
 use super::exec::Request;
+use super::policy::Policy;
 use super::start::Start;
-use super::supervisor::{Supervisor, log_line};
 use crate::hosts::services::services;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
@@ -64,17 +63,29 @@ pub(super) async fn run(program: &Program, env: &Env, purpose: Purpose<'_>) -> R
     }
 }
 
-/// Logs the unfinished last line of a program that is killed.
-struct Running(Child);
+/// A fault can kill it between any two system calls.
+struct Running<'a> {
+    supervisor: Supervisor,
+    policy: Policy<'a>,
+}
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.0.last_lines().iter().for_each(|line| log_line(line));
+impl Running<'_> {
+    async fn finish(mut self, env: &Env) -> io::Result<Result<Vec<u8>>> {
+        let ending = self.supervisor.run(env, &mut self.policy).await.map_err(io::Error::other)?;
+        Ok(self.policy.conclude(ending))
     }
 }
 
-/// What the processes of a container share.
-struct Container<'a> {
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        if state::is_active() {
+            self.supervisor.abandon(&mut self.policy);
+        }
+    }
+}
+
+/// What a program shares with the commands in its container.
+struct Site<'a> {
     env: &'a Env,
     machine: Machine,
     root: Arc<Root>,
@@ -110,35 +121,31 @@ impl Execution<'_> {
             _ = std::fs::remove_file(machine.disk.path().join(path));
         }
         let root = self.root(&drive, &mut machine, &executable, env)?;
-        let container = Container { env, machine, root };
-        let launch = self.launch(&executable, &container)?;
-        let mut running = Running(outside(move || launch.spawn()).map_err(io::Error::other)?);
-        let Running(child) = &mut running;
+        let site = Site { env, machine, root };
+        let launch = self.launch(&executable, &site)?;
+        let mut supervisor = Supervisor::start(world(), launch).map_err(io::Error::other)?;
 
         let neighbours = if unit.pod.is_some() { Neighbours::Pod } else { Neighbours::Host };
         let interface = programs().network().attach_among(env, neighbours);
-        child.join(&interface);
+        supervisor.child.join(&interface);
         if let Purpose::Host(_) = purpose {
             programs().servers.borrow_mut().insert(unit.host.clone(), Rc::downgrade(&registration));
         }
-        let interior = matches!(purpose, Purpose::Pod).then(|| child.interior().ok()).flatten();
-        let mut supervisor = Supervisor::new(unit, program, purpose, interface.clone(), stop);
-        let exit = tokio::select! {
+        let container = matches!(purpose, Purpose::Pod).then(|| supervisor.container()).flatten();
+        let policy = Policy::new(unit, program, purpose, interface.clone(), stop);
+        tokio::select! {
             biased;
-            exit = child.drive(world(), env, &mut supervisor) => exit.map_err(io::Error::other)?,
-            () = self.serve_probes(&container, interior, &interface) => unreachable!("it never ends"),
-        };
-        let exit = child.intended_exit(exit);
-        drop((running, registration));
-        Ok(supervisor.finish(exit))
+            result = Running { supervisor, policy }.finish(env) => result,
+            () = self.serve_probes(&site, container, &interface) => unreachable!("it never ends"),
+        }
     }
 
-    fn launch(&self, executable: &Executable, container: &Container) -> io::Result<Launch> {
+    fn launch(&self, executable: &Executable, site: &Site) -> io::Result<Launch> {
         let Execution { unit, program, purpose } = *self;
-        let env = container.env;
-        let mut launch =
-            executable.launch(&container.machine, container.root.clone(), self.hostname())?;
-        if services().kubeconfig(unit.pod.as_ref()).is_some() && !program.command.sets("KUBECONFIG")
+        let env = site.env;
+        let mut launch = executable.launch(&site.machine, site.root.clone(), self.hostname())?;
+        if services().kubeconfig(unit.pod.as_ref()).is_some()
+            && program.command.variable("KUBECONFIG").is_none()
         {
             launch.env("KUBECONFIG", KUBECONFIG);
         }
@@ -146,27 +153,27 @@ impl Execution<'_> {
             launch.env(name, value);
         }
         launch.address(env.ip()).seed(env.rng("seed").bits());
-        launch.busy_limit(config().cpu_limit).watch().bytecode_from(compile_once);
+        launch.busy_limit(config().cpu_limit).watch().bytecode_from(harness_programs::compile_once);
         if matches!(purpose, Purpose::Output) {
             launch.keep_output();
         }
         Ok(launch)
     }
 
-    /// Only a pod has an `interior`.
+    /// Only a pod has a `container`.
     async fn serve_probes(
         &self,
-        container: &Container<'_>,
-        interior: Option<Interior>,
+        site: &Site<'_>,
+        container: Option<Container>,
         interface: &Interface,
     ) {
-        let Some(interior) = &interior else { return pending().await };
+        let Some(container) = &container else { return pending().await };
         let mut requests = programs().requests.receiver(self.unit.process().id);
         let serve = |Request { words, mut result }| async move {
             let outcome = tokio::select! {
                 biased;
                 () = result.closed() => return,
-                outcome = self.probe(&words, container, interior, interface) => outcome,
+                outcome = self.probe(&words, site, container, interface) => outcome,
             };
             match outcome {
                 Ok(outcome) => _ = result.send(outcome.map_err(|error| error.message().to_owned())),
@@ -187,22 +194,19 @@ impl Execution<'_> {
     async fn probe(
         &self,
         words: &[String],
-        container: &Container<'_>,
-        interior: &Interior,
+        site: &Site<'_>,
+        container: &Container,
         interface: &Interface,
     ) -> io::Result<Result> {
         let program = &self.program.sibling(words)?;
         let probe = Execution { unit: self.unit, program, purpose: Purpose::Probe };
-        let mut launch = probe.launch(&Executable::find(&program.command)?, container)?;
-        let path = launch.find_program().map_err(io::Error::other)?;
-        launch.inside(interior.clone(), path);
-        let mut child = outside(move || launch.spawn()).map_err(io::Error::other)?;
-        child.join(interface);
+        let executable = Executable::find(&program.command)?;
+        let launch = probe.launch(&executable, site)?;
         let mut supervisor =
-            Supervisor::new(self.unit, program, Purpose::Probe, interface.clone(), pending());
-        let exit =
-            child.drive(world(), container.env, &mut supervisor).await.map_err(io::Error::other)?;
-        Ok(supervisor.finish(exit).map(drop))
+            container.exec(world(), launch, executable.path).map_err(io::Error::other)?;
+        supervisor.child.join(interface);
+        let policy = Policy::new(self.unit, program, Purpose::Probe, interface.clone(), pending());
+        Ok(Running { supervisor, policy }.finish(site.env).await?.map(drop))
     }
 
     /// A restart in the same instant as a kill must not find the old processes' locks and ports.
@@ -232,26 +236,15 @@ impl Execution<'_> {
         executable: &Executable,
         env: &Env,
     ) -> io::Result<Arc<Root>> {
-        let is_reusable =
-            |it: &&HostRoot| Arc::strong_count(&it.root) == 1 && executable.is_in(&it.root);
-        if self.unit.pod.is_none()
-            && let Some(root) = drive.roots.borrow().iter().find(is_reusable)
-        {
-            return Ok(self.attach(root.clone(), machine));
-        }
-        let hosts = match &self.unit.pod {
-            Some(pod) if !pod.hosts.is_empty() => pod.hosts.clone(),
-            _ => format!("127.0.0.1 localhost\n{} {}\n", env.ip(), self.hostname()),
-        };
-        let mut root = executable.new_root(machine, &hosts)?;
-        if let Some(kubeconfig) = services().kubeconfig(self.unit.pod.as_ref()) {
-            root.add_file(Path::new(KUBECONFIG), &kubeconfig.text)?;
-        }
+        let create = |machine: &Machine| self.new_root(machine, executable, env);
         let Some(pod) = &self.unit.pod else {
-            let root = HostRoot { disk: machine.disk.of_root(&root)?, root: Arc::new(root) };
-            drive.roots.borrow_mut().push(root.clone());
-            return Ok(self.attach(root, machine));
+            let root = machine.lasting_root(|root| executable.is_in(root), create)?;
+            if let Some(directory) = &self.program.command.directory {
+                root.keep(&root.resolve(directory).unwrap_or(directory.clone()));
+            }
+            return Ok(root);
         };
+        let mut root = create(machine)?;
         let mut others = Vec::<(Rc<Drive>, Disk)>::new();
         for mount in &pod.mounts {
             let volume = programs().drive(&mount.volume)?;
@@ -282,11 +275,15 @@ impl Execution<'_> {
         Ok(Arc::new(root))
     }
 
-    fn attach(&self, HostRoot { root, disk }: HostRoot, machine: &mut Machine) -> Arc<Root> {
-        if let Some(directory) = &self.program.command.directory {
-            root.keep(&root.resolve(directory).unwrap_or(directory.clone()));
+    fn new_root(&self, machine: &Machine, executable: &Executable, env: &Env) -> io::Result<Root> {
+        let hosts = match &self.unit.pod {
+            Some(pod) if !pod.hosts.is_empty() => pod.hosts.clone(),
+            _ => format!("127.0.0.1 localhost\n{} {}\n", env.ip(), self.hostname()),
+        };
+        let mut root = executable.new_root(machine, &hosts)?;
+        if let Some(kubeconfig) = services().kubeconfig(self.unit.pod.as_ref()) {
+            root.add_file(Path::new(KUBECONFIG), &kubeconfig.text)?;
         }
-        machine.disk.attach(disk);
-        root
+        Ok(root)
     }
 }

@@ -11,17 +11,17 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness_programs::{Machine, new_store};
 use harness_sim::Process;
 use harness_sim::posix::unsimulated;
 use harness_sim::program_driver::outside;
-use harness_vtime::{Damage as DiskDamage, Disk, Machine, Network, Root, Store, export_files};
+use harness_vtime::{Damage as DiskDamage, Disk, Network, Store, export_files};
 use tokio::sync::watch;
 
 use super::exec::Requests;
 use super::names::Names;
 use super::program::Program;
 use super::start::Start;
-use super::{container, prepared};
 use crate::hosts::system::ProgramDates;
 use crate::hosts::unit::Unit;
 use crate::hosts::user_code::user_code;
@@ -61,22 +61,6 @@ pub(super) struct Drive {
     is_repaired: Cell<bool>,
     /// The hashes of what programs have added to it.
     contents: RefCell<BTreeSet<u64>>,
-    /// The root file systems of a host's programs. They survive a restart. A pod gets a new one.
-    pub roots: RefCell<Vec<HostRoot>>,
-}
-
-#[derive(Clone)]
-pub(super) struct HostRoot {
-    pub root: Arc<Root>,
-    /// What programs have written to it.
-    pub disk: Disk,
-}
-
-impl Drive {
-    fn disks(&self) -> Vec<Disk> {
-        let roots = self.roots.borrow();
-        [&self.machine.disk].into_iter().chain(roots.iter().map(|it| &it.disk)).cloned().collect()
-    }
 }
 
 impl Programs {
@@ -98,7 +82,7 @@ impl Programs {
         let drive = self.new_drive(&directory)?;
         drive.host.replace(unit.host.clone());
         drive.is_repaired.set(drive.is_repaired.get() || program.is_repaired);
-        let is_new = drive.contents.borrow_mut().insert(prepared::hash(content));
+        let is_new = drive.contents.borrow_mut().insert(content.id());
         let now = Duration::from_nanos(world().wall().0 as u64);
         if is_new {
             content.add_to(&drive.machine, now - world().now())?;
@@ -116,7 +100,7 @@ impl Programs {
             return Ok(drive.clone());
         }
         if self.store.get().is_none() {
-            let store = outside(container::new_store)?;
+            let store = outside(new_store)?;
             let weak = Arc::downgrade(&store);
             state::add(ProgramDates(Box::new(move |file, is_creation| {
                 weak.upgrade()?.date_of(file, is_creation)?.as_nanos().try_into().ok()
@@ -128,7 +112,6 @@ impl Programs {
             host: RefCell::default(),
             is_repaired: Cell::new(false),
             contents: RefCell::default(),
-            roots: RefCell::default(),
         });
         self.drives.borrow_mut().insert(directory.to_owned(), drive.clone());
         Ok(drive)
@@ -163,7 +146,7 @@ impl Programs {
     fn lose_power(&self, host: &str, index: usize, drive: &Drive) -> io::Result<()> {
         let stream = format!("power loss {} of disk {index} on {host}", world().boot(host));
         let mut rng = world().rng(&stream);
-        for disk in drive.disks() {
+        let losses = drive.machine.lose_power(|disk| {
             // Linux also writes old changes back while the programs are idle.
             disk.set_time(world().now());
             let random = DiskDamage::Random(rng.bits());
@@ -178,11 +161,9 @@ impl Programs {
                 Some(Damage::Zeros) if drive.is_repaired.get() => Some(Damage::Data),
                 other => other,
             };
-            if let Some(text) = disk.lose_power(damage.map_or(random, on_disk))?.describe(host) {
-                report().detail(text);
-            }
-        }
-        drive.roots.borrow().iter().for_each(|it| it.root.reboot());
+            damage.map_or(random, on_disk)
+        })?;
+        losses.iter().filter_map(|loss| loss.describe(host)).for_each(|text| report().detail(text));
         Ok(())
     }
 
@@ -190,7 +171,7 @@ impl Programs {
     pub fn distinct_damages(&self, host: &str) -> Vec<Damage> {
         let drives = self.drives.borrow();
         let own = drives.values().filter(|drive| *drive.host.borrow() == host);
-        let disks = Vec::from_iter(own.flat_map(|drive| drive.disks()));
+        let disks = Vec::from_iter(own.flat_map(|drive| drive.machine.disks()));
         let is_distinct = |damage: &Damage| disks.iter().any(|it| it.is_distinct(on_disk(*damage)));
         Damage::ALL.into_iter().filter(is_distinct).collect()
     }

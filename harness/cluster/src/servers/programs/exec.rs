@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use harness_programs::Spec;
 use harness_sim::ProcessId;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
@@ -53,11 +54,7 @@ impl Program {
         sibling.command.variables.clone_from(&self.command.variables);
         sibling.command.variables.remove(std::ffi::OsStr::new(super::function::VARIABLE));
         if let Ok(own) = self.command.find() {
-            sibling
-                .command
-                .variables
-                .entry("PATH".into())
-                .or_insert(self.command.search_path(&own));
+            sibling.command.set_default("PATH", Spec::search_path(&own));
         }
         if !first.starts_with(harness_vtime::Disk::PATH) && sibling.command.find().is_err() {
             sibling.command.words[0] = first.file_name().unwrap_or_default().to_owned();

@@ -1,19 +1,15 @@
-//! Runs unchanged Linux programs as hosts, clients and pods, in virtual time (`harness-vtime`).
+//! Runs unchanged Linux programs as hosts, clients and pods, through `harness-programs`.
 //!
 //! An ordinary future of a simulated process drives each program, so faults and the search need no
 //! special case for it.
 //!
 //! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
-//! * `driver` executes a program once, and `supervisor` handles its output, signals, `panics`, `assertions` and `start`.
+//! * `driver` executes a program once, and `policy` judges its output, its `assertions`, its `start` and its end.
 //! * `exec` passes the commands of probes and hooks to the driver of a pod.
 //! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
-//! * `container`, `prepared` and `bytecode` work outside the run: they start processes, and cache prepared disks and
-//!   compiled Python modules.
 
 pub(crate) mod assertions;
-mod bytecode;
-mod container;
 mod driver;
 pub(crate) mod drives;
 mod exec;
@@ -22,18 +18,15 @@ mod function;
 pub(crate) mod host;
 mod migrations;
 mod names;
-mod panics;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod pod;
+mod policy;
 mod postgres;
 mod postgres_setup;
-mod prepared;
 mod program;
 mod redis;
 mod start;
-mod supervisor;
 
-pub(crate) use container::warm_up;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 pub use postgres::Postgres;
 pub use program::Program;

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use harness_env::host::BoxFuture;
+use harness_programs::Spec;
 use harness_sim::ProcessId;
 use tokio::sync::oneshot;
 
@@ -54,8 +55,7 @@ impl Program {
         let own = self.command.find().ok()?;
         if name == "sh" || name == "bash" {
             // The script can then start the program by its name.
-            let search_path = self.command.search_path(&own);
-            self.command.variables.entry("PATH".into()).or_insert(search_path);
+            self.command.set_default("PATH", Spec::search_path(&own));
             return Some(name.to_owned());
         }
         let sibling = own.with_file_name(name);

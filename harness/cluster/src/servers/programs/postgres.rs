@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::container::test_path;
+use harness_programs::own_path;
+
 use super::postgres_setup::{self, Setup, Step};
 use super::{Program, percent_encode};
 
@@ -179,7 +180,7 @@ fn find_binaries() -> Option<PathBuf> {
         entry.file_name().to_string_lossy().split('.').next()?.parse::<u32>().ok()
     });
     let debian = versions.iter().rev().map(|entry| entry.path().join("bin"));
-    test_path().into_iter().chain(debian).find_map(|directory| {
+    own_path().into_iter().chain(debian).find_map(|directory| {
         let find = |name| Program::new(Path::new(".").join(&directory).join(name)).command.find();
         find("postgres").and(find("initdb")).ok()?.parent().map(Into::into)
     })

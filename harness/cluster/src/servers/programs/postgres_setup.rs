@@ -7,8 +7,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use harness_programs::{Executable, Spec};
+
 use super::Program;
-use super::container::Executable;
 use super::migrations::{self, REMEDY};
 
 /// Where the user's commands reach the server. Not every driver can use a Unix socket.
@@ -82,7 +83,7 @@ pub(super) fn uses_setting(name: &str) -> bool {
 impl Setup<'_> {
     pub fn program(self, steps: &[Step]) -> Result<Program, String> {
         let shell = Program::new("/bin/sh").named("Postgres").args(["-c", SCRIPT, DIRECTORY]);
-        let path = shell.command.search_path(&self.binaries.join("psql"));
+        let path = Spec::search_path(&self.binaries.join("psql"));
         let mut shell = shell
             .env("PATH", path)
             .env("DATABASE_URL", format!("{}?sslmode=disable", self.url))
@@ -143,8 +144,9 @@ fn adopt(shell: &mut Program, program: &Program) -> Result<Vec<u8>, String> {
     shell.content.preparation.extend(content.preparation.clone());
     shell.command.needed.extend(executable.needed);
 
-    let path = (&OsString::from("PATH"), &command.search_path(&executable.path));
-    let variables = [path].into_iter().chain(&command.variables);
+    let path = (&OsString::from("PATH"), &Spec::search_path(&executable.path));
+    let own = command.variables.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    let variables = [path].into_iter().chain(own);
     let mut words = Vec::from_iter(
         variables.map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("="))),
     );

@@ -1,6 +1,5 @@
 //! Describes a real program.
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
@@ -8,6 +7,7 @@ use std::process::Command;
 use super::driver;
 use crate::model::error::Result;
 use harness_env::Env;
+use harness_programs::{Content, Spec};
 
 /// An unchanged Linux program, for [`Sim::program`](crate::Sim::program). It also converts from a
 /// [`Command`].
@@ -21,7 +21,7 @@ use harness_env::Env;
 #[must_use = "pass it to `Sim::program`"]
 #[non_exhaustive]
 pub struct Program {
-    pub(super) command: Invocation,
+    pub(super) command: Spec,
     pub(super) content: Content,
     /// The port that makes it ready.
     pub(super) port: Option<u16>,
@@ -34,38 +34,11 @@ pub struct Program {
     pub(super) problem: Option<String>,
 }
 
-#[derive(Clone, Debug, Hash)]
-pub(super) struct Invocation {
-    /// The name in messages.
-    pub name: String,
-    /// The executable and its arguments.
-    pub words: Vec<OsString>,
-    pub variables: BTreeMap<OsString, OsString>,
-    pub directory: Option<PathBuf>,
-    /// The paths of this machine that its child processes need, even if they are in `/tmp`.
-    pub needed: Vec<PathBuf>,
-}
-
-/// What a program adds to its disk before its first start.
-#[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Content {
-    pub files: BTreeMap<PathBuf, Vec<u8>>,
-    pub preparation: Vec<Invocation>,
-}
-
 impl Program {
     /// Names a program by its path, or by its name on the test's `PATH`.
     pub fn new(program: impl AsRef<OsStr>) -> Self {
-        let name = Path::new(&program).file_name().unwrap_or_default();
-        let command = Invocation {
-            name: name.to_string_lossy().into_owned(),
-            words: vec![program.as_ref().to_owned()],
-            variables: BTreeMap::new(),
-            directory: None,
-            needed: Vec::new(),
-        };
         Program {
-            command,
+            command: Spec::new([program.as_ref()]),
             content: Content::default(),
             port: None,
             stop_signal: libc::SIGTERM,
@@ -88,7 +61,7 @@ impl Program {
 
     /// Sets an environment variable. [`Sim::set_var`](crate::Sim::set_var) and manifests override it.
     pub fn env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Self {
-        self.command.variables.insert(name.into(), value.into());
+        self.command.set(name, value);
         self
     }
 
@@ -169,14 +142,10 @@ impl Program {
 
 impl From<&Command> for Program {
     fn from(command: &Command) -> Self {
-        let mut program = Program::new(command.get_program()).args(command.get_args());
-        for (name, value) in command.get_envs() {
-            if let Some(value) = value {
-                program = program.env(name, value);
-            }
-        }
-        program.command.directory = command.get_current_dir().map(Into::into);
-        program
+        let mut command = Spec::from(command);
+        // It inherits none, and needs those that anatomy sets.
+        command.variables.retain(|_, value| value.is_some());
+        Program { command, ..Program::new("") }
     }
 }
 

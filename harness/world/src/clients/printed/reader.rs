@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::json::{self, Members, compact, plain};
 use super::lookalike::{self, TYPES};
 use super::{Printed, WRITES, excerpt};
-use harness_vtime::ansi;
+use harness_programs::ansi;
 
 /// The limit for a line, and for the output at one instant. `harness-vtime` keeps no more than that.
 pub(super) const BYTES_MAX: usize = 16 << 20;

@@ -12,9 +12,13 @@ use std::path::Path;
 use harness_sim::program_driver::outside;
 use harness_vtime::Module;
 
-use super::prepared::{cache_directory, hash};
+use super::{cache_directory, hash};
 
-pub(super) fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
+/// Returns the bytecode of a module.
+///
+/// # Errors
+/// As [`Module::compile`].
+pub fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
     let cache = cache_directory()?.join("bytecode");
     let path = cache.join(format!("{:016x}", hash(module)));
     let python = module.interpreter.metadata()?;

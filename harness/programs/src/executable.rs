@@ -1,19 +1,20 @@
 //! Finds a program on this machine, and builds its container.
 //!
-//! The statics here only save time. They hold facts about the machine, and cannot change a run.
+//! The static here only saves time. It holds facts about the machine, and cannot change a run.
 
 use std::collections::BTreeMap;
 use std::env;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use harness_env::Lock;
-use harness_vtime::{ASSERTIONS, Base, Disk, Isolation, Launch, Machine, Root, Store};
+use harness_vtime::{Base, Disk, Launch, Root};
 
-use super::program::Invocation;
+use crate::machine::{Machine, require_namespaces};
+use crate::spec::Spec;
 
 /// Hides `rdrand` and `rdseed` from aws-lc, BoringSSL and OpenSSL, so that their random numbers repeat.
 const WITHOUT_RDRAND: &str = "~0x4000000000000000:~0x40000";
@@ -22,25 +23,10 @@ const NOBODY: [u32; 2] = [65_534; 2];
 /// The directories that end the `PATH`.
 const STANDARD: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/bin"];
 
-/// Why this machine cannot run programs.
-static OBSTACLE: LazyLock<Option<String>> = LazyLock::new(|| match harness_vtime::probe() {
-    Ok(Isolation::Namespaces) => None,
-    Ok(Isolation::None { reason }) => Some(reason),
-    Err(error) => Some(error.to_string()),
-});
-
 /// Does in the worker of a search what each forked run would repeat.
-pub(crate) fn warm_up() {
-    LazyLock::force(&OBSTACLE);
+pub fn warm_up() {
+    _ = require_namespaces();
     _ = base(&[]);
-}
-
-/// Must be called [outside](harness_sim::program_driver::outside) the run.
-pub(super) fn new_store() -> io::Result<Arc<Store>> {
-    if let Some(obstacle) = &*OBSTACLE {
-        return Err(io::Error::other(obstacle.clone()));
-    }
-    Store::new().map(Arc::new).map_err(io::Error::other)
 }
 
 /// Returns the files of this machine. `extra` are paths that would be hidden, for example in `/tmp`.
@@ -49,27 +35,26 @@ fn base(extra: &[PathBuf]) -> io::Result<Base> {
     let mut bases = BASES.lock();
     if !bases.contains_key(extra) {
         let mut needed = vec![env::current_exe()?, env::current_dir()?];
-        needed.extend(test_path());
+        needed.extend(own_path());
         needed.extend_from_slice(extra);
         bases.insert(extra.to_vec(), Base::of_machine(&needed)?);
     }
     Ok(bases[extra].clone())
 }
 
-/// Returns the directories of the test's `PATH`.
-pub(super) fn test_path() -> Vec<PathBuf> {
+/// Returns the directories of this process's `PATH`.
+pub fn own_path() -> Vec<PathBuf> {
     env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect()
 }
 
-impl Invocation {
-    pub fn sets(&self, variable: &str) -> bool {
-        self.variables.contains_key(OsStr::new(variable))
-    }
-
-    /// Returns the [resolved](resolve) path of the executable on this machine.
+impl Spec {
+    /// Returns the path of the executable on this machine, without the links that could change a run.
+    ///
+    /// # Errors
+    /// It does not exist, or is not executable.
     pub fn find(&self) -> io::Result<PathBuf> {
         let name = Path::new(&self.words[0]);
-        let own = self.variables.get(OsStr::new("PATH")).cloned();
+        let own = self.variable("PATH").map(OsString::from);
         let found =
             which::which_in(name, own.or_else(|| env::var_os("PATH")), ".").map_err(|_| {
                 let is_path = name.components().count() > 1;
@@ -80,8 +65,10 @@ impl Invocation {
         resolve(&found)
     }
 
+    /// Returns the `PATH` for an executable.
+    ///
     /// The length of a variable can change a run, so the test's own `PATH` would keep a seed from repeating.
-    pub fn search_path(&self, executable: &Path) -> OsString {
+    pub fn search_path(executable: &Path) -> OsString {
         let standard = STANDARD.map(Path::new);
         let own = executable.parent().filter(|directory| !standard.contains(directory));
         env::join_paths(own.into_iter().chain(standard)).unwrap_or(STANDARD.join(":").into())
@@ -122,8 +109,8 @@ fn needs_its_directory(link: &Path) -> bool {
 }
 
 /// A command whose executable has been found.
-pub(super) struct Executable<'a> {
-    command: &'a Invocation,
+pub struct Executable<'a> {
+    command: &'a Spec,
     /// Its path in the container.
     pub path: PathBuf,
     /// Its working directory in the container.
@@ -133,11 +120,15 @@ pub(super) struct Executable<'a> {
 }
 
 impl<'a> Executable<'a> {
-    pub fn find(command: &'a Invocation) -> io::Result<Self> {
+    /// Finds the executable and the working directory of a command.
+    ///
+    /// # Errors
+    /// As [`Spec::find`].
+    pub fn find(command: &'a Spec) -> io::Result<Self> {
         let given = PathBuf::from(&command.words[0]);
         let mut needed = command.needed.clone();
         let path = if given.starts_with(Disk::PATH) && !given.exists() {
-            // It is a script from `Program::file`.
+            // It is a script on the disk.
             given
         } else {
             let path = command.find()?;
@@ -157,10 +148,15 @@ impl<'a> Executable<'a> {
         Ok(Executable { command, path, directory, needed })
     }
 
+    /// Returns whether a file system shows all that it needs.
     pub fn is_in(&self, root: &Root) -> bool {
         self.needed.iter().all(|path| root.find(path).is_some())
     }
 
+    /// Returns such a file system. `hosts` is its `/etc/hosts`.
+    ///
+    /// # Errors
+    /// A needed path is below one that each container has for itself.
     pub fn new_root(&self, machine: &Machine, hosts: &str) -> io::Result<Root> {
         let root = machine.root(&base(&[])?, hosts)?;
         if self.is_in(&root) {
@@ -176,28 +172,27 @@ impl<'a> Executable<'a> {
         }
     }
 
+    /// Prepares its start in that file system.
+    ///
+    /// # Errors
+    /// Its working directory does not exist there.
     pub fn launch(&self, machine: &Machine, root: Arc<Root>, hostname: &str) -> io::Result<Launch> {
         let Executable { command, path, directory, .. } = self;
         if !root.find(directory).is_some_and(|place| place.is_dir()) {
             let message = format!("its working directory {} does not exist", directory.display());
             return Err(io::Error::other(message));
         }
-        let mut words = command.words.clone();
-        if Path::new(&words[0]).components().count() > 1 {
+        let mut spec = Spec { directory: Some(directory.clone()), ..(*command).clone() };
+        if Path::new(&spec.words[0]).components().count() > 1 {
             // Programs find their own files from this word, and the given path can be hidden.
-            words[0] = path.into();
+            spec.words[0] = path.into();
         }
-        let mut launch = machine.launch(words, hostname).map_err(io::Error::other)?;
-        launch
-            .env("PATH", command.search_path(path))
-            .env("HOSTNAME", hostname)
-            .env("NO_COLOR", "1")
-            .env(ASSERTIONS.0, ASSERTIONS.1)
-            .env("OPENSSL_ia32cap", WITHOUT_RDRAND);
-        for (name, value) in &command.variables {
-            launch.env(name, value);
-        }
-        launch.directory(directory).root(root, NOBODY, path.clone());
+        spec.set_default("PATH", Spec::search_path(path));
+        spec.set_default("HOSTNAME", hostname);
+        spec.set_default("NO_COLOR", "1");
+        spec.set_default("OPENSSL_ia32cap", WITHOUT_RDRAND);
+        let mut launch = machine.launch(&spec, hostname).map_err(io::Error::other)?;
+        launch.root(root, NOBODY, path.clone());
         Ok(launch)
     }
 }

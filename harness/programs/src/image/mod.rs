@@ -1,123 +1,84 @@
-//! What runs for an image, and the names that select one.
+//! What runs for an image: a saved one from an `archive`, a root file system in a folder, or a command of this machine.
+
+mod archive;
+mod signal;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_vtime::{Base, Isolation, Launch, Store};
-use mini_apiserver::kubelet::{matches_pattern, repository};
+use harness_vtime::{Base, Isolation, Store};
 
-use crate::archive::{self, Archive};
-use crate::signal;
+use crate::spec::Spec;
+use archive::Archive;
 
 /// The `PATH` of a container whose image has none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// The last part of an image's path without its tag, or a whole reference in which `*` stands for any text.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Selector(pub String);
-
-impl Selector {
-    /// Returns the short name of an image.
-    pub fn of(reference: &str) -> Self {
-        Selector(repository(reference).rsplit('/').next().unwrap_or_default().to_owned())
-    }
-
-    /// Whether it selects an image. A reference without a tag selects every tag.
-    pub fn matches(&self, reference: &str) -> bool {
-        [reference, repository(reference), &Selector::of(reference).0]
-            .iter()
-            .any(|name| matches_pattern(&self.0, name))
-    }
-}
-
-impl fmt::Display for Selector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// The files, the entry point and the variables of an image.
 #[derive(Clone, Debug)]
 pub struct Image {
-    pub(crate) base: Base,
+    /// Its files.
+    pub base: Base,
     /// The files of an archive.
     _store: Option<Arc<Store>>,
     /// Whether its files are those of this machine.
-    pub(crate) is_machine: bool,
-    pub(crate) entry_point: Vec<OsString>,
-    /// The arguments of a container that has neither `command` nor `args`.
-    pub(crate) default_args: Vec<OsString>,
-    pub(crate) variables: BTreeMap<OsString, OsString>,
-    /// They replace those of the pod. `None` removes one.
-    pub(crate) overrides: Vec<(OsString, Option<OsString>)>,
-    pub(crate) directory: PathBuf,
+    pub is_machine: bool,
+    /// The beginning of each container's command.
+    pub entry_point: Vec<OsString>,
+    /// The rest of it, unless the container has its own.
+    pub default_args: Vec<OsString>,
+    /// Those of a container replace them.
+    pub variables: BTreeMap<OsString, OsString>,
+    /// They replace those of a container. `None` removes one.
+    pub overrides: BTreeMap<OsString, Option<OsString>>,
+    /// The working directory.
+    pub directory: PathBuf,
     /// By name or number. Only an archive has one.
-    pub(crate) user: Option<String>,
+    pub user: Option<String>,
     /// The folders that each container gets as volumes of its own.
-    pub(crate) volumes: Vec<PathBuf>,
-    pub(crate) stop_signal: i32,
-    pub(crate) busy_limit: Option<Duration>,
-    pub(crate) counts_readings: bool,
+    pub volumes: Vec<PathBuf>,
+    /// The signal that asks its program to stop.
+    pub stop_signal: i32,
+    /// The CPU time that a program may use without waiting.
+    pub busy_limit: Option<Duration>,
+    /// Whether its programs get [`harness_vtime::Launch::count_readings`].
+    pub counts_readings: bool,
 }
 
 impl Image {
-    /// Returns the image for a command, whose paths refer to `directory`. Its first word is a program of this
+    /// Returns the image for a command, whose paths refer to its directory. Its first word is a program of this
     /// machine, or else a folder with a root file system or a saved image, which an entry point can follow.
-    /// `PATH:NAME` selects one of several saved images. `overrides` replace variables.
+    /// `PATH:NAME` selects one of several saved images.
     ///
     /// # Errors
     /// A sentence on why there is no such image.
-    pub fn new(
-        command: &[OsString],
-        directory: &Path,
-        overrides: &[(OsString, Option<OsString>)],
-    ) -> Result<Self, String> {
+    pub fn new(spec: &Spec) -> Result<Self, String> {
+        let directory = spec.directory.clone().unwrap_or_default();
         let directory = std::path::absolute(Path::new(".").join(directory));
         let directory = directory.map_err(|error| format!("the working directory: {error}"))?;
-        let (first, rest) = command.split_first().ok_or("the command is empty")?;
+        let (first, rest) = spec.words.split_first().ok_or("the command is empty")?;
         let path = directory.join(first);
         let mut image = match find_archive(first, &directory) {
             Some(archive) => Image::of_archive(&archive, rest)?,
             None if is_path(first) && path.is_dir() => Image::of_folder(&path, rest)?,
-            None => Image::of_machine(command, directory, overrides)?,
+            None => Image::of_machine(spec, directory)?,
         };
-        image.overrides = overrides.to_vec();
-        // Python would hold back the lines of a pipe, which then have the wrong time.
-        image.variables.insert("PYTHONUNBUFFERED".into(), "1".into());
+        image.overrides = spec.variables.clone();
         image.variables.entry("PATH".into()).or_insert(DEFAULT_PATH.into());
         Ok(image)
     }
 
     /// Returns the files whose content identifies the saved image that a command begins with, if it does.
-    pub fn archive_files(command: &[OsString], directory: &Path) -> Vec<PathBuf> {
-        let archive = command.first().and_then(|first| find_archive(first, directory));
+    pub fn archive_files(spec: &Spec) -> Vec<PathBuf> {
+        let directory = spec.directory.clone().unwrap_or_default();
+        let archive = spec.words.first().and_then(|first| find_archive(first, &directory));
         let Some(Archive { path, .. }) = archive else { return Vec::new() };
         // In a directory, one of these has the digests of all other files.
         let candidates = [path.join("index.json"), path.join("manifest.json"), path];
         candidates.into_iter().filter(|file| file.is_file()).collect()
-    }
-
-    /// Sets the CPU time that a program may use without waiting.
-    #[must_use]
-    pub fn busy_limit(self, busy_limit: Option<Duration>) -> Self {
-        Image { busy_limit, ..self }
-    }
-
-    /// Gives its programs [`Launch::count_readings`].
-    #[must_use]
-    pub fn count_readings(self) -> Self {
-        Image { counts_readings: true, ..self }
-    }
-
-    /// Sets a variable, unless the pod does.
-    #[must_use]
-    pub fn variable(mut self, name: String, value: String) -> Self {
-        self.variables.insert(name.into(), value.into());
-        self
     }
 
     fn with_base(base: Base) -> Self {
@@ -128,7 +89,7 @@ impl Image {
             entry_point: Vec::new(),
             default_args: Vec::new(),
             variables: BTreeMap::new(),
-            overrides: Vec::new(),
+            overrides: BTreeMap::new(),
             directory: "/".into(),
             user: None,
             volumes: Vec::new(),
@@ -138,20 +99,17 @@ impl Image {
         }
     }
 
-    fn of_machine(
-        command: &[OsString],
-        directory: PathBuf,
-        overrides: &[(OsString, Option<OsString>)],
-    ) -> Result<Self, String> {
-        let own = overrides.iter().rfind(|(name, _)| name == "PATH").map(|(_, it)| it.clone());
+    fn of_machine(spec: &Spec, directory: PathBuf) -> Result<Self, String> {
+        let command = &spec.words;
+        let own = spec.variables.get(OsStr::new("PATH")).cloned();
         let search_path = own.unwrap_or_else(|| std::env::var_os("PATH")).unwrap_or_default();
         let find = || {
-            let mut launch = Launch::new(command, &Isolation::Namespaces)?;
+            let mut launch = spec.launch(&Isolation::Namespaces)?;
             launch.env("PATH", &search_path).directory(&directory).find_program()
         };
         let program = directory.join(find().map_err(|error| error.to_string())?);
         let program: PathBuf = program.components().collect();
-        let values = overrides.iter().filter_map(|(_, value)| value.as_ref());
+        let values = spec.variables.values().flatten();
         let lists = values.chain([&search_path]).flat_map(std::env::split_paths);
         let words = command[1..].iter().map(|word| directory.join(word));
         let mut needed: Vec<_> =
@@ -226,21 +184,4 @@ fn is_path(word: &OsStr) -> bool {
 /// A plain name is a program on the `PATH` even if a directory has the same name.
 fn find_archive(word: &OsStr, directory: &Path) -> Option<Archive> {
     Archive::at(&directory.join(word)).filter(|archive| is_path(word) || archive.path.is_file())
-}
-
-#[test]
-fn selector_is_the_last_part_of_a_path_or_a_whole_reference() {
-    let image = "host:5000/team/postgres:16";
-    for (selector, expected) in [
-        ("postgres", true),
-        ("host:5000/team/postgres", true),
-        ("*/postgres:16", true),
-        ("host*", true),
-        ("*/postgres:15", false),
-        ("team/postgres", false),
-        ("gres", false),
-    ] {
-        assert_eq!(Selector(selector.into()).matches(image), expected, "{selector}");
-    }
-    assert_eq!(Selector::of("a/b/c@sha256:0f").0, "c");
 }

@@ -8,8 +8,8 @@
 //! seals their stamps and the archive's own, so a stale or overwritten archive is built again.
 //! Hashing their content instead would cost each run more than restoring the disk.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,33 +17,45 @@ use std::time::{Duration, SystemTime};
 
 use harness_sim::program_driver::outside;
 use harness_vtime::inputs::{self, Input, Recorder, Stamp};
-use harness_vtime::{Clock, Event, Exit, Machine};
+use harness_vtime::{Clock, Exit};
 
-use super::container::{Executable, new_store};
-use super::program::{Content, Invocation};
+use super::{CACHE_VARIABLE, cache_directory, hash};
+use crate::executable::Executable;
+use crate::machine::{Machine, new_store};
+use crate::offline::run_offline;
+use crate::spec::Spec;
 
-const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
 /// The cache drops the least recently used archives beyond these limits.
 const CACHE_LIMITS: Limits = Limits { archives: 32, bytes: 1 << 30 };
 const ARCHIVE_EXTENSION: &str = "anatomy-disk";
 const MANIFEST_EXTENSION: &str = "anatomy-inputs";
 /// The virtual time that one command may take.
 const TIME_LIMIT: Duration = Duration::from_mins(10);
-const SHOWN_LINES: usize = 10;
 
 struct Limits {
     archives: usize,
     bytes: u64,
 }
 
-pub(super) fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
+/// What a program adds to its disk before its first start.
+#[derive(Clone, Debug, Default, Hash)]
+pub struct Content {
+    /// By their paths on the disk.
+    pub files: BTreeMap<PathBuf, Vec<u8>>,
+    /// The commands that run after the files are written.
+    pub preparation: Vec<Spec>,
 }
 
 impl Content {
-    /// `date` is the wall clock at the start of the run.
+    /// Returns a number that tells it from other contents.
+    pub fn id(&self) -> u64 {
+        hash(self)
+    }
+
+    /// Adds it to the disk of a machine. `date` is the wall clock at the start of the run.
+    ///
+    /// # Errors
+    /// A command fails, or the cache cannot be used.
     pub fn add_to(&self, machine: &Machine, date: Duration) -> io::Result<()> {
         if self.preparation.is_empty() {
             return self.write_files(machine);
@@ -108,8 +120,8 @@ impl Content {
 
     /// Covers what is known before the commands run. The manifest covers the rest.
     fn key(&self, date: Duration) -> u64 {
-        // A script from `Program::file` is not found, but covered by its content.
-        let executables = Vec::from_iter(self.preparation.iter().flat_map(Invocation::find));
+        // A script among the files is not found, but covered by its content.
+        let executables = Vec::from_iter(self.preparation.iter().flat_map(Spec::find));
         hash((env!("CARGO_PKG_VERSION"), self, date, executables))
     }
 
@@ -119,7 +131,7 @@ impl Content {
         self.write_files(&machine)?;
         let mut clock = Clock { elapsed: Duration::ZERO, wall: date };
         for command in &self.preparation {
-            command.complete(&machine, &mut clock, recorder)?;
+            complete(command, &machine, &mut clock, recorder)?;
         }
         Ok(machine)
     }
@@ -152,58 +164,24 @@ fn open_unchanged(path: &Path) -> Option<File> {
     Some(archive)
 }
 
-impl Invocation {
-    /// Runs a command in virtual time, without a simulation.
-    fn complete(
-        &self,
-        machine: &Machine,
-        clock: &mut Clock,
-        recorder: &Recorder,
-    ) -> io::Result<()> {
-        let executable = Executable::find(self)?;
-        let root = executable.new_root(machine, "127.0.0.1 localhost\n")?;
-        let mut launch = executable.launch(machine, Arc::new(root), "localhost")?;
-        launch.offline().record_inputs(recorder.clone());
-        let mut child = launch.spawn().map_err(io::Error::other)?;
-        let end = clock.elapsed + TIME_LIMIT;
-        let mut lines = Vec::new();
-        let problem = loop {
-            let rest = child.advance(*clock).map_err(io::Error::other)?;
-            for event in rest.events {
-                if let Event::Line(line) = event {
-                    lines.push(format!("\n  {line}"));
-                }
-            }
-            match (rest.exit, rest.deadline) {
-                (Some(Exit::Status(0)), _) => return Ok(()),
-                (Some(exit), _) => break format!("has ended with {exit}"),
-                (None, Some(deadline)) if deadline <= end => {
-                    clock.wall += deadline.saturating_sub(clock.elapsed);
-                    clock.elapsed = clock.elapsed.max(deadline);
-                }
-                (None, _) => break format!("has not ended within {TIME_LIMIT:?} of virtual time"),
-            }
-        };
-        let last = lines[lines.len().saturating_sub(SHOWN_LINES)..].concat();
-        Err(io::Error::other(format!("the preparation by {} {problem}{last}", self.name)))
-    }
-}
-
-pub(super) fn cache_directory() -> io::Result<PathBuf> {
-    match std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty()) {
-        Some(path) => Ok(path.into()),
-        None => Ok(default_cache_directory(&std::env::current_exe()?)),
-    }
-}
-
-/// Cargo builds each test binary in its own `PROFILE/build/PACKAGE/HASH/out`. Their cache is in `PROFILE`,
-/// where they share it and `cargo clean` empties it. Any other binary has its cache beside it.
-fn default_cache_directory(binary: &Path) -> PathBuf {
-    let directory = match Vec::from_iter(binary.ancestors())[..] {
-        [_, out, _, _, build, ..] if out.ends_with("out") && build.ends_with("build") => build,
-        _ => binary,
+fn complete(
+    command: &Spec,
+    machine: &Machine,
+    clock: &mut Clock,
+    recorder: &Recorder,
+) -> io::Result<()> {
+    let executable = Executable::find(command)?;
+    let root = executable.new_root(machine, "127.0.0.1 localhost\n")?;
+    let mut launch = executable.launch(machine, Arc::new(root), "localhost")?;
+    launch.record_inputs(recorder.clone());
+    let (exit, log) = run_offline(launch, clock, TIME_LIMIT).map_err(io::Error::other)?;
+    let problem = match exit {
+        Some(Exit::Status(0)) => return Ok(()),
+        Some(exit) => format!("has ended with {exit}"),
+        None => format!("has not ended within {TIME_LIMIT:?} of virtual time"),
     };
-    directory.with_file_name("anatomy-disks")
+    let lines = String::from_iter(log.excerpt().map(|line| format!("\n  {}", line.text)));
+    Err(io::Error::other(format!("the preparation by {} {problem}{lines}", command.name)))
 }
 
 /// Makes room for one more archive. Other files in the directory are left alone.
@@ -229,27 +207,6 @@ fn evict(cache: &Path, limits: &Limits) -> io::Result<()> {
             fs::remove_file(path)?;
         }
     }
-    Ok(())
-}
-
-#[test]
-fn test_binaries_of_a_project_share_their_cache() -> io::Result<()> {
-    for (binary, directory) in [
-        ("/p/target/debug/build/shop/1a/out/faults-1a", "/p/target/debug"),
-        ("/p/target/debug/build/mail/2b/out/mail-2b", "/p/target/debug"),
-        (
-            "/build/x86_64-unknown-linux-gnu/ci/build/a/3c/out/a-3c",
-            "/build/x86_64-unknown-linux-gnu/ci",
-        ),
-        ("/build/copied/tests/bin/faults", "/build/copied/tests/bin"),
-        ("/out/faults", "/out"),
-    ] {
-        let expected = Path::new(directory).join("anatomy-disks");
-        assert_eq!(default_cache_directory(Path::new(binary)), expected);
-    }
-    // Cargo does not promise its layout, so check the real one too.
-    let cache = default_cache_directory(&std::env::current_exe()?);
-    assert!(cache.with_file_name(".cargo-build-lock").exists(), "{}", cache.display());
     Ok(())
 }
 

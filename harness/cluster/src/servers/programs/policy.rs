@@ -1,0 +1,204 @@
+//! Decides what a program's output, crashes and end mean for a test in `sim()`.
+
+use std::net::SocketAddr;
+
+use futures_util::FutureExt;
+use futures_util::future::Fuse;
+use harness_env::host::BoxFuture;
+use harness_programs::{Cause, Crash, Ending, Owner, ansi};
+use harness_vtime::{Child, Exit, Incident, Interface, Rest};
+
+use super::Program;
+use super::assertions::program_assertions;
+use super::driver::Purpose;
+use super::drives::programs;
+use crate::hosts::disk_errors::DiskErrors;
+use crate::hosts::unit::Unit;
+use crate::hosts::units::units;
+use crate::hosts::user_code::user_code;
+use crate::model::error::Result;
+use crate::state::report::{fail, fail_as_inconclusive, report};
+
+pub(super) struct Policy<'a> {
+    /// The host or pod.
+    owner: String,
+    host: String,
+    is_pod: bool,
+    restarts_on_error: bool,
+    disk_errors: DiskErrors,
+    program: &'a Program,
+    purpose: Purpose<'a>,
+    interface: Interface,
+    stop: Fuse<BoxFuture<'static, ()>>,
+    is_stopping: bool,
+    output: Vec<u8>,
+}
+
+impl<'a> Policy<'a> {
+    pub fn new(
+        unit: &Unit,
+        program: &'a Program,
+        purpose: Purpose<'a>,
+        interface: Interface,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
+        Policy {
+            owner: unit.label(),
+            host: unit.host.clone(),
+            is_pod: unit.pod.is_some(),
+            disk_errors: DiskErrors::from_now(&unit.host),
+            restarts_on_error: units().restarts_on_error(unit),
+            program,
+            purpose,
+            interface,
+            stop: stop.boxed().fuse(),
+            is_stopping: false,
+            output: Vec::new(),
+        }
+    }
+
+    /// Returns the output of a program that has succeeded.
+    pub fn conclude(&mut self, ending: Ending) -> Result<Vec<u8>> {
+        let Ending { exit, is_asked, has_orphans, .. } = ending;
+        let name = &self.program.command.name;
+        let error = format!("{name} has ended with {exit}{}", ending.log.after_printing());
+        // Neither `restart_on_error`, a request to stop nor a caller that retries excuses a crash.
+        if let Some(crash) = self.find_crash(ending) {
+            self.report(&crash);
+            return Err(error.into());
+        }
+        // A real container ends with its first process too.
+        if exit == Exit::Status(0) && has_orphans && !is_asked && !self.is_pod {
+            fail_as_inconclusive(&format!(
+                "{name} on {} has left a process running, but a program ends with its first process. Keep a \
+                 server in the foreground, or end the script with `wait`",
+                self.owner
+            ));
+        }
+        let was_serving = matches!(self.purpose, Purpose::Host(start) if start.borrow().is_ready);
+        if is_asked || (exit == Exit::Status(0) && !(was_serving && self.disk_errors.are_recent()))
+        {
+            return Ok(std::mem::take(&mut self.output));
+        }
+        Err(error.into())
+    }
+
+    fn find_crash(&self, Ending { exit, crash, panic, log, .. }: Ending) -> Option<Crash> {
+        // Databases abort if they cannot write, and with `panic = "abort"` so does `unwrap`.
+        let is_excused = exit == Exit::Signal(libc::SIGABRT) && self.disk_errors.are_recent();
+        let panic = match crash {
+            Some(Crash { cause: Cause::Panic(panic), .. }) if is_excused => Some(panic),
+            Some(crash) if !is_excused => return Some(crash),
+            _ => panic,
+        };
+        panic
+            .filter(|_| !self.tolerates_exit())
+            .map(|panic| Crash { cause: Cause::Panic(panic), log })
+    }
+
+    fn report(&self, crash: &Crash) {
+        fail(match crash.cause {
+            Cause::Panic(_) => crash.describe(&self.owner),
+            _ => format!("{}: {}", self.owner, crash.describe(&self.program.command.name)),
+        });
+    }
+
+    /// A PID that a command has read from the server's files means another process in its own container.
+    fn refuse_signal(&self, sender: &str) {
+        let has_server =
+            programs().servers.borrow().get(&self.host).is_some_and(|it| it.strong_count() > 0);
+        if has_server
+            && matches!(self.purpose, Purpose::Command | Purpose::Output)
+            && !self.is_stopping
+        {
+            fail_as_inconclusive(&format!(
+                "{sender} on {} has sent a signal that cannot reach the host's server, because each program has \
+                 its own processes. Use the server's protocol, as with `select pg_reload_conf()`, or \
+                 `sim.terminate` and `sim.restart`",
+                self.host
+            ));
+        }
+    }
+
+    fn hint_at_private_ports(&self, listening: &[SocketAddr]) {
+        if let Some(address) = listening.first()
+            && listening.iter().all(|address| address.ip().is_loopback())
+        {
+            report().hint(format!(
+                "{} listens on {address}, which other hosts cannot reach",
+                self.owner
+            ));
+        }
+    }
+}
+
+impl Owner for Policy<'_> {
+    fn line(&mut self, line: &str) {
+        let line = ansi::strip(line);
+        if !matches!(self.purpose, Purpose::Probe) && !line.trim().is_empty() {
+            tracing::info!(target: "program", "{line}");
+        }
+    }
+
+    fn output(&mut self, bytes: &[u8]) {
+        self.output.extend_from_slice(bytes);
+    }
+
+    fn assertion(&mut self, line: &str) {
+        program_assertions().read(line, &self.owner);
+    }
+
+    fn doubt(&mut self, reason: &str) {
+        let name = &self.program.command.name;
+        report()
+            .warn(format!("the seed may not repeat this run: {name} on {} {reason}", self.owner));
+    }
+
+    fn worker_crash(&mut self, crash: Crash) {
+        self.report(&crash);
+    }
+
+    fn incident(&mut self, incident: Incident) {
+        let (owner, name) = (&self.owner, &self.program.command.name);
+        match incident {
+            Incident::OwnSignal { program } => self.refuse_signal(&program),
+            Incident::DroppedWrites(path) => report().detail(format!(
+                "the failed sync has lost the unsynced writes of {owner} to {}",
+                path.display()
+            )),
+            Incident::LostLines => user_code().has_lost_lines.set(true),
+            Incident::LostBytes => fail_as_inconclusive(&format!(
+                "{name} on {owner} has printed more than 1 GiB at once; let it write to a file"
+            )),
+            _ => {}
+        }
+    }
+
+    /// It may if it would start again.
+    fn tolerates_exit(&self) -> bool {
+        let is_supervised = matches!(self.purpose, Purpose::Host(_) | Purpose::Pod);
+        self.restarts_on_error || (is_supervised && self.disk_errors.are_recent())
+    }
+
+    async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
+        if let Purpose::Host(start) = self.purpose
+            && !start.borrow().is_ready
+        {
+            let listening = self.interface.listening();
+            self.hint_at_private_ports(&listening);
+            start.send_modify(|start| start.update(listening, child.waits_for_disk()));
+        }
+        false
+    }
+
+    async fn input(&mut self, child: &mut Child) {
+        (&mut self.stop).await;
+        self.is_stopping = true;
+        // The first process of a real container also ignores a signal that it does not handle.
+        if self.is_pod {
+            child.signal(self.program.stop_signal);
+        } else {
+            child.signal_or_kill(self.program.stop_signal);
+        }
+    }
+}

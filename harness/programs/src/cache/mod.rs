@@ -1,0 +1,57 @@
+//! The results that outlast a run: prepared `disks` and Python `bytecode`. A run is the same with and without them.
+
+mod bytecode;
+mod disks;
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use bytecode::compile_once;
+pub use disks::Content;
+
+const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+fn cache_directory() -> io::Result<PathBuf> {
+    match std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty()) {
+        Some(path) => Ok(path.into()),
+        None => Ok(default_cache_directory(&std::env::current_exe()?)),
+    }
+}
+
+/// Cargo builds each test binary in its own `PROFILE/build/PACKAGE/HASH/out`. Their cache is in `PROFILE`,
+/// where they share it and `cargo clean` empties it. Any other binary has its cache beside it.
+fn default_cache_directory(binary: &Path) -> PathBuf {
+    let directory = match Vec::from_iter(binary.ancestors())[..] {
+        [_, out, _, _, build, ..] if out.ends_with("out") && build.ends_with("build") => build,
+        _ => binary,
+    };
+    directory.with_file_name("anatomy-disks")
+}
+
+#[test]
+fn test_binaries_of_a_project_share_their_cache() -> io::Result<()> {
+    for (binary, directory) in [
+        ("/p/target/debug/build/shop/1a/out/faults-1a", "/p/target/debug"),
+        ("/p/target/debug/build/mail/2b/out/mail-2b", "/p/target/debug"),
+        (
+            "/build/x86_64-unknown-linux-gnu/ci/build/a/3c/out/a-3c",
+            "/build/x86_64-unknown-linux-gnu/ci",
+        ),
+        ("/build/copied/tests/bin/faults", "/build/copied/tests/bin"),
+        ("/out/faults", "/out"),
+    ] {
+        let expected = Path::new(directory).join("anatomy-disks");
+        assert_eq!(default_cache_directory(Path::new(binary)), expected);
+    }
+    // Cargo does not promise its layout, so check the real one too.
+    let cache = default_cache_directory(&std::env::current_exe()?);
+    assert!(cache.with_file_name(".cargo-build-lock").exists(), "{}", cache.display());
+    Ok(())
+}
