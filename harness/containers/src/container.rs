@@ -31,6 +31,10 @@ pub enum Notice {
     Line(Arc<Container>, Duration, String),
     /// Its program has ended at this time, and the kubelet had not asked for that.
     Exited(Arc<Container>, Duration, Ending),
+    /// Its program has ended with a crash at this time, whether or not it was asked to end.
+    Crashed(Arc<Container>, Duration, Crash),
+    /// A subprocess, a thread or a command in it has crashed at this time, and it has gone on.
+    WorkerCrashed(Arc<Container>, Duration, Crash),
     /// A sentence on something that differs from a real cluster.
     Warning(String),
     /// A sentence on why the run cannot go on.
@@ -50,7 +54,7 @@ pub struct Container {
     /// Whether it is meant to end: it is an init container, or its pod does not always restart it.
     pub is_task: bool,
     pod: Arc<Pod>,
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     notices: UnboundedSender<Notice>,
     stop_signal: i32,
     itself: Weak<Container>,
@@ -200,6 +204,9 @@ impl Container {
         };
         self.end_log();
         self.state.lock().code = Some(ending.code.into());
+        if let Some(crash) = ending.crash.clone() {
+            let _ = self.notices.send(Notice::Crashed(self.clone(), shared.world.now(), crash));
+        }
         if !ending.is_asked {
             self.explain(&ending);
             let _ = self.notices.send(Notice::Exited(self.clone(), shared.world.now(), ending));
@@ -236,19 +243,20 @@ impl Container {
         }
         let pipes = Pipes::new(&mut launch, streams);
         let mut pipes = pipes.map_err(|error| format!("cannot create its streams: {error}"))?;
-        let world = shared.world;
-        let mut command =
-            match harness_programs::in_director(world, move || inside.exec(world, launch, path))
-                .await
-            {
-                Ok(command) => command,
-                Err(error @ Error::Start { .. }) => return Err(error.to_string()),
-                Err(error) if !self.process().is_alive() => return Err(error.to_string()),
-                Err(error) => shared.fail(error).await,
-            };
+        let mut command = match inside.exec(shared.world, launch, path) {
+            Ok(command) => command,
+            Err(error @ Error::Start { .. }) => return Err(error.to_string()),
+            Err(error) if !self.process().is_alive() => return Err(error.to_string()),
+            Err(error) => shared.fail(error).await,
+        };
         pipes.attach(&mut command.child);
         self.state.lock().members.push(command.child.join(&self.pod.interface));
-        Ok(exec::start(shared, command, pipes, &self.pod.machine, &format!("{} exec", self.name)))
+        Ok(exec::start(self, command, pipes))
+    }
+
+    pub(crate) fn report_worker(self: &Arc<Self>, crash: Crash) {
+        let _ =
+            self.notices.send(Notice::WorkerCrashed(self.clone(), self.shared.world.now(), crash));
     }
 
     fn end_log(&self) {
@@ -291,7 +299,9 @@ impl Owner for Run<'_> {
         }
     }
 
-    fn worker_crash(&mut self, _: Crash) {}
+    fn worker_crash(&mut self, crash: Crash) {
+        self.container.report_worker(crash);
+    }
 
     fn assertion(&mut self, line: &str) {
         self.container.shared.report(&self.container.label, line);
@@ -388,8 +398,7 @@ async fn spawn(
     if is_machine {
         launch.permission_hint("a container has no special access to other users' files");
     }
-    let world = shared.world;
-    match harness_programs::in_director(world, move || Supervisor::start(world, launch)).await {
+    match Supervisor::start(shared.world, launch) {
         Ok(supervisor) => Ok((program, supervisor)),
         Err(error @ Error::Start { .. }) if !is_machine => Err(error.to_string()),
         Err(error) => shared.fail(error).await,

@@ -9,7 +9,8 @@ use mini_apiserver::kubelet::engine::{Execution, Output};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
-use crate::shared::{Shared, not_exact};
+use crate::container::Container;
+use crate::shared::not_exact;
 
 /// The exit code after `SIGKILL`.
 pub(crate) const KILLED: i64 = 137;
@@ -17,23 +18,18 @@ pub(crate) const KILLED: i64 = 137;
 const OUTPUT_MAX: usize = 64 << 20;
 
 /// Starts the simulated process of a command whose real process exists.
-pub(crate) fn start(
-    shared: Arc<Shared>,
-    command: Supervisor,
-    mut pipes: Pipes,
-    machine: &str,
-    name: &str,
-) -> Execution {
+pub(crate) fn start(container: Arc<Container>, command: Supervisor, mut pipes: Pipes) -> Execution {
     let (input, inputs) = unbounded_channel();
     let (outputs, output) = unbounded_channel();
     let (kill, killed) = oneshot::channel();
     pipes.inputs = Some(inputs);
-    let world = shared.world;
-    world.start(machine, name, move |env| async move {
-        let session = Session { shared: &shared, pipes, outputs, written: 0 };
+    let (machine, name) = (container.machine().to_owned(), format!("{} exec", container.name));
+    let world = container.shared.world;
+    world.start(&machine, &name, move |env| async move {
+        let session = Session { container: &container, pipes, outputs, written: 0 };
         match session.run(&env, command, killed).await {
             Ok(()) => Ok(()),
-            Err(error) => shared.fail(error).await,
+            Err(error) => container.shared.fail(error).await,
         }
     });
     Execution { input, output, kill }
@@ -41,7 +37,7 @@ pub(crate) fn start(
 
 /// Connects a command to the kubelet.
 struct Session<'a> {
-    shared: &'a Shared,
+    container: &'a Arc<Container>,
     pipes: Pipes,
     outputs: UnboundedSender<Output>,
     /// The bytes that the command has written at this moment.
@@ -62,8 +58,9 @@ impl Session<'_> {
         };
         let code = ending.as_ref().map_or(KILLED, |ending| ending.code.into());
         _ = self.outputs.send(Output::Exit(code));
-        if ending.is_none() {
-            return Ok(());
+        let Some(ending) = ending else { return Ok(()) };
+        if let Some(crash) = ending.crash {
+            self.container.report_worker(crash);
         }
         self.pipes.inputs = None;
         self.outputs = unbounded_channel().0;
@@ -79,14 +76,16 @@ impl Owner for Session<'_> {
     }
 
     fn assertion(&mut self, line: &str) {
-        self.shared.report("a command in a container", line);
+        self.container.shared.report("a command in a container", line);
     }
 
     fn doubt(&mut self, reason: &str) {
-        self.shared.warn(not_exact(reason));
+        self.container.shared.warn(not_exact(reason));
     }
 
-    fn worker_crash(&mut self, _: Crash) {}
+    fn worker_crash(&mut self, crash: Crash) {
+        self.container.report_worker(crash);
+    }
 
     async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
         let has_moved = self.pipes.exchange(child, |stream, bytes| {
@@ -103,7 +102,7 @@ impl Owner for Session<'_> {
             let limit = OUTPUT_MAX >> 20;
             let why =
                 format!("a command in a container wrote more than {limit} MiB without blocking");
-            return self.shared.fail(why).await;
+            return self.container.shared.fail(why).await;
         }
         has_moved
     }

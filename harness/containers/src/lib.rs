@@ -5,7 +5,7 @@
 //! of `harness-programs`, so a fault that kills or pauses it, or strikes its node, does the same to the program. The
 //! `services` of the cluster give names and addresses their meaning. All files are in one store in memory.
 //!
-//! Each of these modules imports only later ones: `runtime`, `engine`, `container`, `exec`, `program`, `pod`, `shared`.
+//! Each of these modules imports only later ones: `runtime`, `engine`, `container` with its `exec`, `program`, `pod`, `shared`.
 
 mod container;
 pub mod control_plane;

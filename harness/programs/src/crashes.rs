@@ -59,6 +59,13 @@ impl Cause {
         }
     }
 
+    /// Like [`describe`](Self::describe), without what varies between runs and builds. Accepted findings have this text.
+    pub fn identify(&self, program: &str) -> String {
+        let Cause::Panic(_) = self else { return self.describe(program) };
+        let file = self.location().and_then(|location| location.rsplitn(3, ':').last());
+        format!("{program} panicked{}", file.map_or_default(|file| format!(" in {file}")))
+    }
+
     /// Returns the source location, if it is known.
     pub fn location(&self) -> Option<&str> {
         match self {

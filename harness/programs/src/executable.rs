@@ -16,8 +16,6 @@ use harness_vtime::{Base, Disk, Launch, Root};
 use crate::machine::{Machine, require_namespaces};
 use crate::spec::Spec;
 
-/// Hides `rdrand` and `rdseed` from aws-lc, BoringSSL and OpenSSL, so that their random numbers repeat.
-const WITHOUT_RDRAND: &str = "~0x4000000000000000:~0x40000";
 /// The user and the group `nobody`. PostgreSQL refuses to run as root.
 const NOBODY: [u32; 2] = [65_534; 2];
 /// The directories that end the `PATH`.
@@ -190,7 +188,6 @@ impl<'a> Executable<'a> {
         spec.set_default("PATH", Spec::search_path(path));
         spec.set_default("HOSTNAME", hostname);
         spec.set_default("NO_COLOR", "1");
-        spec.set_default("OPENSSL_ia32cap", WITHOUT_RDRAND);
         let mut launch = machine.launch(&spec, hostname).map_err(io::Error::other)?;
         launch.root(root, NOBODY, path.clone());
         Ok(launch)

@@ -27,7 +27,7 @@ mod pipes;
 mod spec;
 mod supervisor;
 
-pub use cache::{Content, compile_once};
+pub use cache::{Content, set_cache_directory};
 pub use crashes::{Cause, Crash, Panic};
 pub use ending::Ending;
 pub use exec::Container;
@@ -40,13 +40,3 @@ pub use offline::run_offline;
 pub use pipes::{Pipes, Streams};
 pub use spec::Spec;
 pub use supervisor::{Owner, Supervisor, Unattended};
-
-/// Calls `f` in a task of the director.
-pub async fn in_director<T: Send + 'static>(
-    world: harness_sim::World,
-    f: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    let (sender, result) = tokio::sync::oneshot::channel();
-    world.spawn(async move { drop(sender.send(f())) });
-    result.await.expect("the task ends only with the run")
-}

@@ -7,9 +7,13 @@ use std::process::Command;
 
 use harness_vtime::{ASSERTIONS, Error, Isolation, Launch};
 
+use crate::cache::compile_once;
+
 /// The variables of every program, unless it sets them itself.
-const VARIABLES: [(&str, &str); 2] = [
+const VARIABLES: [(&str, &str); 3] = [
     ASSERTIONS,
+    // Hides `rdrand` and `rdseed` from aws-lc, BoringSSL and OpenSSL, so that their random numbers repeat.
+    ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000"),
     // Python would hold back the lines of a pipe, which then have the wrong time.
     ("PYTHONUNBUFFERED", "1"),
 ];
@@ -61,6 +65,7 @@ impl Spec {
     /// Without namespaces, its temporary directory cannot be created.
     pub fn launch(&self, isolation: &Isolation) -> Result<Launch, Error> {
         let mut launch = Launch::new(&self.words, isolation)?;
+        launch.bytecode_from(compile_once);
         if !self.inherits_variables {
             launch.env_clear();
         }

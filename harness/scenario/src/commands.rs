@@ -86,6 +86,8 @@ pub struct Machine {
     pub zone: String,
     /// The name or the number of the user of all its commands.
     pub user: Option<String>,
+    /// Whether its programs may survive the crash of a subprocess or a thread.
+    pub allows_worker_crashes: bool,
     /// The program that it supervises.
     pub command: Option<Command>,
 }

@@ -101,7 +101,7 @@ impl RealPlane {
     /// Runs a program until it is dropped or fails.
     pub async fn run(self: Arc<Self>, env: Env, binary: Binary, role: Role) -> Result<(), String> {
         let name = binary.component.name();
-        let ending = match self.plane.spawn(&env, &binary, &role).await {
+        let ending = match self.plane.spawn(&env, &binary, &role) {
             Ok((mut program, _tasks)) => program.run(&env, &mut Part { real: &self, name }).await,
             Err(error) => Err(error),
         };

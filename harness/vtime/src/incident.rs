@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// Something that a [watched](crate::Launch::watch) program has done or suffered.
+/// Something that a program has done or suffered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Incident {
     /// A thread of a Rust program has panicked, and its hook has returned or has ended the process.

@@ -73,7 +73,7 @@ pub struct Launch {
     permission_hint: Option<&'static str>,
     is_shuffled: bool,
     counts_readings: bool,
-    is_watched: bool,
+    has_long_output: bool,
     disk: Option<Disk>,
     points: Points,
     recorder: Option<Recorder>,
@@ -123,7 +123,7 @@ impl Launch {
             permission_hint: None,
             is_shuffled: false,
             counts_readings: false,
-            is_watched: false,
+            has_long_output: false,
             disk: None,
             points: Points::default(),
         };
@@ -253,10 +253,9 @@ impl Launch {
         self
     }
 
-    /// Reports its [`Incident`](crate::Incident)s, keeps far more of its output, and gives its files device and inode
-    /// numbers that do not depend on the machine.
-    pub fn watch(&mut self) -> &mut Self {
-        self.is_watched = true;
+    /// Keeps far more of its output, for an owner that does not pass it on at once.
+    pub fn long_output(&mut self) -> &mut Self {
+        self.has_long_output = true;
         self
     }
 
@@ -460,14 +459,13 @@ impl Launch {
             journal,
             is_shuffled: self.is_shuffled,
             counts_readings: self.counts_readings,
-            is_watched: self.is_watched,
             disk: self.disk,
             points: self.points,
             compiler: self.compiler,
         };
         let scheduler = Scheduler::new(listener, pid, life.pidfd.clone(), settings)?;
         let scheduler = Arc::new(Lock::new(scheduler));
-        let limits = if self.is_watched { output::GENEROUS } else { output::USUAL };
+        let limits = if self.has_long_output { output::GENEROUS } else { output::USUAL };
         let output = Output::new(output, limits, self.keeps_output, self.label, forwarding);
         let buffer = vec![0; BUFFER_SIZE];
         Ok(Child {

@@ -56,6 +56,8 @@ pub(crate) struct Process {
     pub panicking: Option<i32>,
     /// In a Go program, the signal of its last invalid instruction or access, and the time.
     pub fault: Option<(i32, Duration)>,
+    /// Whether another program in its container has sent it a signal such as `SIGSEGV`, which makes its end no crash.
+    pub was_told_to_crash: bool,
 }
 
 /// A place that a panic passes.
@@ -100,6 +102,7 @@ impl Process {
             epoll,
             panicking: None,
             fault: None,
+            was_told_to_crash: false,
         })
     }
 

@@ -49,6 +49,7 @@ pub fn main() -> ExitCode {
     {
         harness_report::terminal::set_width(size.ws_col.into());
     }
+    harness_programs::set_cache_directory(digest_store::folder().join("cache"));
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
     let status =

@@ -8,6 +8,7 @@ mod cause_graph;
 mod certificates;
 mod claims;
 mod cli;
+mod crashes;
 mod editors;
 mod examples;
 mod files;

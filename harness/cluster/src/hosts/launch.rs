@@ -144,10 +144,10 @@ async fn run_user_code(main: OnceMain, env: Env) -> Result<(), String> {
 /// Fails the run if a setting is for a host or program that never existed.
 pub(crate) fn check_settings() {
     let known = target_names();
-    let owners = [units().restarted_names(), variables().owners()].concat();
+    let owners = [units().configured_names(), variables().owners()].concat();
     if let Some(name) = owners.iter().find(|name| !known.contains(*name)) {
         fail(format!(
-            "`set_var` or `restart_on_error` names the unknown host or program {name:?}; expected one of {known:?}"
+            "`set_var`, `restart_on_error` or `allow_worker_crashes` names the unknown host or program {name:?}; expected one of {known:?}"
         ));
     }
 }

@@ -24,6 +24,8 @@ pub(crate) struct Units {
     by_process: RefCell<BTreeMap<ProcessId, Rc<Unit>>>,
     /// The names that were passed to [`Sim::restart_on_error`](crate::Sim::restart_on_error).
     restarted: RefCell<Vec<String>>,
+    /// Those that were passed to `Sim::allow_worker_crashes`.
+    pub resilient: RefCell<Vec<String>>,
     pub restarts: Restarts,
     /// The mounts of all pods so far.
     pub(super) mounts: Rc<RefCell<Vec<Mount>>>,
@@ -82,8 +84,14 @@ impl Units {
         unit.has_met_disk_error.get() || self.restarts_on_error(unit)
     }
 
-    pub(super) fn restarted_names(&self) -> Vec<String> {
-        self.restarted.borrow().clone()
+    #[cfg(feature = "programs")]
+    pub fn allows_worker_crashes(&self, unit: &Unit) -> bool {
+        self.resilient.borrow().iter().any(|name| unit.belongs_to(name))
+    }
+
+    /// Returns the names for which the test has changed how errors count.
+    pub(super) fn configured_names(&self) -> Vec<String> {
+        [self.restarted.borrow().clone(), self.resilient.borrow().clone()].concat()
     }
 
     pub(super) fn current(&self) -> Vec<Rc<Unit>> {

@@ -91,7 +91,7 @@ impl Plane {
     ///
     /// # Errors
     /// It cannot run in virtual time.
-    pub async fn spawn(
+    pub fn spawn(
         &self,
         env: &Env,
         binary: &Binary,
@@ -104,12 +104,10 @@ impl Plane {
         let flags = own.into_iter().chain(binary.flags.iter().cloned());
         let words = [binary.path.clone().into_os_string()].into_iter().chain(flags.map(Into::into));
         let mut launch = Spec::new(words).launch(&Isolation::Namespaces)?;
-        launch.env_clear().own_address().hostname(&env.identity().machine).directory("/");
+        launch.own_address().hostname(&env.identity().machine).directory("/");
         launch.seed(env.rng(&format!("program at {:?}", self.world.now())).bits());
         files.into_iter().for_each(|(name, content)| _ = launch.file(name, content));
-        let world = self.world;
-        let mut supervisor =
-            harness_programs::in_director(world, move || Supervisor::start(world, launch)).await?;
+        let mut supervisor = Supervisor::start(self.world, launch)?;
         let (interface, tasks) = (self.network.attach(env), env.tasks());
         supervisor.child.join(&interface);
         if let Role::Server(server) = role {

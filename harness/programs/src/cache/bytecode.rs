@@ -7,6 +7,7 @@
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
+use std::panic::resume_unwind;
 use std::path::Path;
 
 use harness_sim::program_driver::outside;
@@ -14,11 +15,7 @@ use harness_vtime::Module;
 
 use super::{cache_directory, hash};
 
-/// Returns the bytecode of a module.
-///
-/// # Errors
-/// As [`Module::compile`].
-pub fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
+pub(crate) fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
     let cache = cache_directory()?.join("bytecode");
     let path = cache.join(format!("{:016x}", hash(module)));
     let python = module.interpreter.metadata()?;
@@ -32,12 +29,18 @@ pub fn compile_once(module: &Module) -> io::Result<Vec<u8>> {
         return Ok(bytecode.to_vec());
     }
     let module = module.clone();
-    outside(move || {
+    on_own_thread(move || {
         let bytecode = module.compile()?;
         // A cache that cannot be written only makes the next start slower.
         _ = save(&cache, &path, &[&seal(&bytecode), &bytecode[..]].concat());
         Ok(bytecode)
     })
+}
+
+/// A temporary file's name comes from a generator of its thread, which a run must find the same with a full cache.
+#[expect(clippy::disallowed_methods, reason = "the run waits for the thread")]
+fn on_own_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    outside(|| std::thread::spawn(work).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Parallel runs read a file only after it is complete.

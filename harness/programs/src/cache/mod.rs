@@ -6,11 +6,14 @@ mod disks;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
-pub use bytecode::compile_once;
+pub(crate) use bytecode::compile_once;
 pub use disks::Content;
 
 const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
+
+static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
 
 fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -18,9 +21,15 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
+/// Moves the cache of this process away from its binary. `ANATOMY_DISKS` still overrides that.
+pub fn set_cache_directory(directory: PathBuf) {
+    _ = DIRECTORY.set(directory);
+}
+
 fn cache_directory() -> io::Result<PathBuf> {
-    match std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty()) {
-        Some(path) => Ok(path.into()),
+    let given = std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty());
+    match given.map(PathBuf::from).or(DIRECTORY.get().cloned()) {
+        Some(path) => Ok(path),
         None => Ok(default_cache_directory(&std::env::current_exe()?)),
     }
 }

@@ -80,6 +80,8 @@ pub struct ImageProgram {
     pub command: Vec<String>,
     /// The folder to which its paths refer.
     pub directory: PathBuf,
+    /// Whether it may survive the crash of a subprocess or a thread.
+    pub allows_worker_crashes: bool,
 }
 
 pub(crate) fn text<'v>(object: &'v Value, pointer: &str) -> &'v str {

@@ -39,6 +39,9 @@ tables! {
         user: Option<Spanned<String>>,
         /// The program that anatomy [keeps running](real-programs/reference.md#when-a-program-ends).
         command: Option<Spanned<String>>,
+        /// If `true`, its programs may survive [the crash of a subprocess or a thread](real-programs/reference.md#crashes).
+        #[serde(default)]
+        allow_worker_crashes: bool,
         /// The functions in which a Go program [can be stopped](real-programs/reference.md#points-and-traps).
         points: Patterns,
         /// The probability that a thread pauses at each of the `points`.
@@ -309,6 +312,7 @@ fn machines(file: &File) -> Result<Vec<Machine>, Problem> {
                 zone: zone
                     .map_or(zones[(number as usize - 1) % zones.len()], |it| it.get_ref())
                     .to_owned(),
+                allows_worker_crashes: written.allow_worker_crashes,
                 user: written.user.as_ref().map(|it| it.get_ref().clone()),
                 command: command.map(|it| Command { number, points: points.clone(), ..it }),
                 name,

@@ -175,6 +175,9 @@ tables! {
         /// The folder to which `command` is relative, if it is not that of the scenario file.
         #[serde(default)]
         pub directory: PathBuf,
+        /// If `true`, its programs may survive [the crash of a subprocess or a thread](real-programs/reference.md#crashes).
+        #[serde(default)]
+        pub allow_worker_crashes: bool,
     }
 }
 

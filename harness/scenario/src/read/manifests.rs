@@ -154,6 +154,7 @@ fn images(file: &File) -> Result<Vec<ImageProgram>, Problem> {
                 name: written.name.get_ref().clone(),
                 command,
                 directory: written.directory.clone(),
+                allows_worker_crashes: written.allow_worker_crashes,
             }),
         }
     };

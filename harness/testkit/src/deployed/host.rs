@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use harness_containers::{Notice, Selector};
+use harness_containers::{Container, Notice, Selector};
 use harness_env::Lock;
-use harness_programs::{Ending, require_namespaces};
+use harness_programs::{Crash, Ending, require_namespaces};
 use harness_sim::{Process, World};
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::executable::{Children, Log, outside_variable};
 use crate::operator::{Host, Hosting, Launch, Operator, workloads};
 use crate::pods::{Images, Pods};
-use crate::search::{OutputLine, ProgramExit, Replicas, Settings};
+use crate::search::{OutputLine, ProgramCrash, ProgramExit, Replicas, Settings};
 
 /// The port at which pods reach a stand-in that is a function.
 const HTTP_PORT: u16 = 80;
@@ -164,6 +165,7 @@ impl Hosting for Deployed {
             children,
             log: Lock::default(),
             warnings: Lock::default(),
+            crashes: Lock::default(),
         }))
     }
 
@@ -181,6 +183,7 @@ struct Run {
     children: Option<Arc<dyn Host>>,
     log: Lock<Log>,
     warnings: Lock<BTreeSet<String>>,
+    crashes: Lock<Vec<ProgramCrash>>,
 }
 
 impl Run {
@@ -198,10 +201,19 @@ impl Run {
             Notice::Exited(container, at, Ending { exit, .. }) => {
                 self.log.lock().add(at, &container.label, &format!("({exit})"));
             }
+            Notice::Crashed(container, at, crash) => self.note_crash(&container, at, crash, false),
+            Notice::WorkerCrashed(container, at, crash) => {
+                self.note_crash(&container, at, crash, true)
+            }
             Notice::Warning(text) => _ = self.warnings.lock().insert(text),
             Notice::Failure(why) => return Some(why),
         }
         None
+    }
+
+    fn note_crash(&self, container: &Container, at: Duration, crash: Crash, is_of_worker: bool) {
+        let program = Selector::of(&container.image).0;
+        self.crashes.lock().push(ProgramCrash { at, program, is_of_worker, crash });
     }
 }
 
@@ -263,6 +275,11 @@ impl Host for Run {
         let mut all = self.pods.runtime.assertions();
         self.children.iter().for_each(|children| all.extend(children.assertions()));
         all
+    }
+
+    fn crashes(&self) -> Vec<ProgramCrash> {
+        let of_stubs = self.children.iter().flat_map(|children| children.crashes());
+        self.crashes.lock().iter().cloned().chain(of_stubs).collect()
     }
 
     fn finish(&self) -> Vec<OutputLine> {

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Listener, Lock, Stream, Tasks};
-use harness_programs::{Crash, Owner, Supervisor};
+use harness_programs::{Crash, Ending, Owner, Supervisor};
 use harness_sim::World;
 use harness_vtime::{Child, Connection, Event, Exit, Rest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::log::Log;
 use super::surroundings::Routes;
+use crate::search::ProgramCrash;
 
 /// The time that the last bytes of a child have to enter the network before its process ends.
 const LINGER: Duration = Duration::from_millis(50);
@@ -29,6 +30,7 @@ pub(super) struct Shared {
     /// Why another run with the same seed can differ.
     pub doubt: OnceLock<String>,
     pub assertions: Lock<harness_containers::Assertions>,
+    pub crashes: Lock<Vec<ProgramCrash>>,
     /// The reasons why a child cannot go on.
     pub failures: UnboundedSender<String>,
 }
@@ -51,6 +53,8 @@ pub(super) struct Bridge {
     pub shared: Arc<Shared>,
     /// Its name in the log.
     pub name: String,
+    /// The name of its executable.
+    pub program: String,
     pub routes: Routes,
     /// A port of the simulated machine, and the port of the child behind it.
     pub served: Option<(u16, u16)>,
@@ -94,7 +98,9 @@ impl Owner for Run {
         shared.log.lock().add(world.now(), name, line);
     }
 
-    fn worker_crash(&mut self, _: Crash) {}
+    fn worker_crash(&mut self, crash: Crash) {
+        self.bridge.note_crash(crash, true);
+    }
 
     async fn inspect(&mut self, _: &mut Child, rest: &Rest) -> bool {
         rest.events.iter().for_each(|event| self.pass_on(event));
@@ -144,17 +150,25 @@ impl Bridge {
         }
         let mut run =
             Run { bridge: self, env: env.clone(), tasks, connections: BTreeMap::new(), sent: None };
-        let exit = match program.run(&env, &mut run).await {
-            Ok(ending) => ending.exit,
+        let Ending { exit, crash, .. } = match program.run(&env, &mut run).await {
+            Ok(ending) => ending,
             Err(error) => {
                 let _ = run.bridge.shared.failures.send(error.to_string());
                 std::future::pending().await
             }
         };
+        if let Some(crash) = crash {
+            run.bridge.note_crash(crash, false);
+        }
         if run.sent == Some(world.now()) {
             sleep(LINGER).await;
         }
         if exit == Exit::Status(0) { Ok(()) } else { Err(exit.to_string()) }
+    }
+
+    fn note_crash(&self, crash: Crash, is_of_worker: bool) {
+        let (at, program) = (self.world.now(), self.program.clone());
+        self.shared.crashes.lock().push(ProgramCrash { at, program, is_of_worker, crash });
     }
 
     /// Copies between a connection of the child and a simulated one, until either ends.

@@ -94,6 +94,10 @@ impl Executable {
         self.isolation().map(|isolation| warning(&isolation))
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.spec.name
+    }
+
     /// Makes the cache of a test depend on this command. The cache itself finds the files that the runs read.
     pub(crate) fn identify(&self, settings: &mut Settings) {
         settings.identity.push(format!("{self:?}"));

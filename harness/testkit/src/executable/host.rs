@@ -18,7 +18,7 @@ use super::command::{self, Executable, StandIn};
 use super::surroundings::{self, Routes};
 use crate::cluster::Cluster;
 use crate::operator::{Host, Hosting, Launch, Operator};
-use crate::search::{Launcher, OutputLine, Replicas, Signal};
+use crate::search::{Launcher, OutputLine, ProgramCrash, Replicas, Signal};
 
 /// Runs an operator as child processes.
 pub(crate) struct Children {
@@ -70,13 +70,13 @@ impl Hosting for Children {
             Arc::new(Turn(self.turns.0.clone()))
         });
         let (failures, receiver) = unbounded_channel();
-        let (log, sent, doubt, assertions) = Default::default();
+        let (log, sent, doubt, assertions, crashes) = Default::default();
         Ok(Arc::new(Run {
             world: cluster.world(),
             executable: self.executable.clone(),
             old: old.map(|it| it.executable.clone()),
             isolation,
-            shared: Arc::new(Shared { log, sent, doubt, assertions, failures }),
+            shared: Arc::new(Shared { log, sent, doubt, assertions, crashes, failures }),
             failures: receiver.into(),
             inboxes: Lock::default(),
             sandboxes: Lock::default(),
@@ -121,7 +121,8 @@ impl Run {
         });
         let bridge = launch.and_then(|(launch, routes)| {
             let (child, name) = (Supervisor::start(world, launch)?, name.to_owned());
-            Ok((Bridge { world, shared, name, routes, served, inbox }, child))
+            let program = program.name().to_owned();
+            Ok((Bridge { world, shared, name, program, routes, served, inbox }, child))
         });
         let bridge = bridge.map_err(|error| self.shared.failures.send(error.to_string())).ok();
         let turn = self.turn.lock().clone();
@@ -162,6 +163,10 @@ impl Host for Run {
 
     fn assertions(&self) -> harness_containers::Assertions {
         self.shared.assertions.lock().clone()
+    }
+
+    fn crashes(&self) -> Vec<ProgramCrash> {
+        self.shared.crashes.lock().clone()
     }
 
     fn finish(&self) -> Vec<OutputLine> {

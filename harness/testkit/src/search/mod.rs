@@ -27,7 +27,7 @@ pub(crate) use planning::order::steps;
 pub use record::change_coverage::{ChangeCoverage, FieldResult};
 pub(crate) use record::history::{ApiRequest, Effect, Entry, History, Kind, Request, Sender};
 pub(crate) use record::injection::{Fault, Injection, Moment, Schedule, one_word};
-pub(crate) use record::output::{OutputLine, ProgramExit};
+pub(crate) use record::output::{OutputLine, ProgramCrash, ProgramExit};
 pub(crate) use record::result::RunResult;
 pub use record::service_gaps::ServiceGap;
 pub(crate) use record::service_gaps::ServiceGaps;

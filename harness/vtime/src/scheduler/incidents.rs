@@ -1,4 +1,4 @@
-//! Notices the [`Incident`]s of a watched program.
+//! Notices the [`Incident`]s of a program.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ impl Scheduler {
         let mut incidents = std::mem::take(&mut self.incidents);
         let dropped = self.settings.disk.iter().flat_map(|disk| disk.take_dropped());
         incidents.extend(dropped.map(Incident::DroppedWrites));
-        if self.settings.is_watched { incidents } else { Vec::new() }
+        incidents
     }
 
     /// Handles a `SIGTRAP`. Returns whether the thread has reached a breakpoint for panics.
@@ -55,14 +55,19 @@ impl Scheduler {
         }
     }
 
-    /// Notes a signal that a thread is about to handle. Go turns a fault into a panic, from which it can recover.
+    /// Notes a signal that a thread is about to handle.
     pub(super) fn note_fault(&mut self, index: usize, signal: i32) {
-        let thread = &self.threads[index];
-        if self.settings.is_watched
-            && Exit::Signal(signal).is_crash()
-            && let Some(process) = self.processes.get_mut(&thread.pid).filter(|it| it.is_go())
-            && thread.tracee().has_fault()
-        {
+        if !Exit::Signal(signal).is_crash() {
+            return;
+        }
+        let (tracee, pid) = (self.threads[index].tracee(), self.threads[index].pid);
+        let is_own = |sender| self.processes.values().any(|process| process.number == sender);
+        let is_foreign = !tracee.has_fault() && !is_own(tracee.signal_sender());
+        let process = self.processes.get_mut(&pid).expect("a thread has a process");
+        // Its handler can raise the signal again, so the sender of the last one says nothing.
+        process.was_told_to_crash |= is_foreign;
+        // Go turns a fault into a panic, from which it can recover.
+        if process.is_go() && tracee.has_fault() {
             process.fault = Some((signal, self.clock.elapsed));
         }
     }
@@ -76,7 +81,7 @@ impl Scheduler {
     /// Notes the end of a thread, before it is removed.
     pub(super) fn note_exit(&mut self, index: usize, exit: Option<Exit>) {
         let thread = &self.threads[index];
-        if !self.settings.is_watched || thread.task.tid != thread.pid {
+        if thread.task.tid != thread.pid {
             return;
         }
         let is_first = thread.pid == self.first;
@@ -88,7 +93,7 @@ impl Scheduler {
         let is_first_exiting =
             || self.index(self.first).is_none_or(|first| self.threads[first].task.is_exiting());
         match exit {
-            _ if is_first => {}
+            _ if is_first || self.process(index).was_told_to_crash => {}
             Some(Exit::Signal(signal)) if Exit::Signal(signal).is_crash() => {
                 self.incidents.push(Incident::Crash { signal, is_first });
             }
@@ -102,7 +107,7 @@ impl Scheduler {
     /// Notes the end of a call of `kill`.
     pub(super) fn note_kill(&mut self, index: usize, target: i32, signal: i32) {
         let process = self.process(index);
-        if self.settings.is_watched && signal != 0 && [1, process.number].contains(&target) {
+        if signal != 0 && [1, process.number].contains(&target) {
             self.incidents.push(Incident::OwnSignal { program: process.name() });
         }
     }

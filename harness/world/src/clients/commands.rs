@@ -80,7 +80,7 @@ async fn run_client(
     let ended = programs.run(env, &spec, stop, programs::Reader::Client(&mut read)).await;
     let label = format!("{} on {}", client.name, client.command.machine);
     programs.check_started(&label, &ended).await;
-    if ended.exit != Exit::Status(0) && !ended.is_asked {
+    if ended.crash.is_some() || (ended.exit != Exit::Status(0) && !ended.is_asked) {
         let text = format!("{label} ends with {}", ended.describe());
         let violation = Violation { checker: CLIENT.to_owned(), text, data_loss: false };
         let detail = programs.detail(CLIENT, &ended);
@@ -98,9 +98,10 @@ async fn request(
     let (reason, detail, text) =
         match timeout(patience, programs.run(&env, &spec, pending(), programs::Reader::None)).await
         {
-            Ok(ended) if ended.exit == Exit::Status(0) => return None,
+            Ok(ended) if ended.is_success() => return None,
             Ok(ended) => {
                 programs.check_started(&format!("the journey {}", spec.name), &ended).await;
+                programs.judge_crash(&env.identity().machine, &spec, &ended);
                 // A short command names what went wrong in its first line.
                 let line = ended.log.lines().next().map(Line::message);
                 (
@@ -148,7 +149,7 @@ async fn run_check(programs: Programs, env: Env, check: Check) -> Result<(), Str
         .await
         .ok();
     let (text, data_loss) = match &ended {
-        Some(ended) if ended.exit == Exit::Status(0) => return Ok(()),
+        Some(ended) if ended.is_success() => return Ok(()),
         Some(ended) => {
             programs.check_started(&label, ended).await;
             // Other statuses are those of a check that could not look.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_checkers::Violation;
-use harness_programs::{Ending, Line, Log};
+use harness_programs::{Crash, Ending, Line, Log};
 use harness_scenario::ViolationDetail;
 use harness_scenario::outcome::ProgramLog;
 use harness_scenario::outcome::event_kind::PROCESS_CRASHED;
@@ -21,6 +21,8 @@ pub(super) const LOOP_PAUSE: Duration = Duration::from_secs(5);
 pub(super) const FAILED_STARTS_MAX: u32 = 5;
 /// The statuses with which programs give up in order. Go ends with 2 after a panic.
 const GIVEN_UP: [Exit; 2] = [Exit::Status(1), Exit::Status(255)];
+
+const ABORT: Exit = Exit::Signal(6);
 
 /// The signals with which a command stops a program: `SIGHUP`, `SIGINT`, `SIGKILL` and `SIGTERM`. A shell or a JVM then
 /// exits with 128 more than their number.
@@ -76,6 +78,11 @@ impl Programs {
         spec: &Spec,
         ended: &Ending,
     ) -> Result<(), String> {
+        // `judge` does not see these endings, or tolerates them. A program can abort if its peers are not yet there.
+        let is_early = self.is_before_first_act() && ended.exit != ABORT;
+        if ended.is_asked || ended.exit == Exit::Status(0) || is_early {
+            self.judge_crash(machine, spec, ended);
+        }
         if ended.is_asked {
             return Ok(());
         }
@@ -125,6 +132,37 @@ impl Programs {
             record.details.push(detail);
             record.violations.len() - 1
         })
+    }
+
+    /// Records the crash with which a program has ended, if it has, unless its disk explains that.
+    pub fn judge_crash(&self, machine: &str, spec: &Spec, ended: &Ending) {
+        if let Some(crash) = &ended.crash
+            && !self.has_bad_disk(machine, ended.began)
+        {
+            self.record_crash(&spec.name, &spec.label(machine), crash);
+        }
+    }
+
+    /// Judges the crash of a subprocess or a thread in a program that has run since `began`.
+    pub(super) fn judge_worker(&self, machine: &str, spec: &Spec, began: Duration, crash: &Crash) {
+        let mut machines = self.0.request.scenario.commands.machines.iter();
+        let is_allowed = machines.any(|it| it.name == machine && it.allows_worker_crashes);
+        // A command is a part of a fault, and one such as `pkill -SEGV -f worker` also hits its own shell.
+        if is_allowed || spec.role == Role::Command || self.has_bad_disk(machine, began) {
+            self.note(crash.cause.describe(&spec.label(machine)));
+        } else {
+            self.record_crash(&spec.name, &spec.label(machine), crash);
+        }
+    }
+
+    /// `program` is the part of the `label` that its replicas share.
+    pub(super) fn record_crash(&self, program: &str, label: &str, crash: &Crash) {
+        let time = self.0.request.scenario.calendar.time(self.now());
+        let text = format!("at {time}, {}", crash.cause.describe(label).replace('\n', " "));
+        let violation = Violation { checker: CRASH.to_owned(), text, data_loss: false };
+        let identity = crash.cause.identify(program);
+        let detail = ViolationDetail { at: self.now(), identity };
+        self.record_violation((violation, detail), label, Some(&crash.log));
     }
 
     /// Judges the failure of a supervised program.
@@ -182,18 +220,8 @@ impl Programs {
         self.0.state.lock().machines.get(machine).is_some_and(|it| it.is_replaced || it.damages > 0)
     }
 
-    /// Returns whether a fault explains the failure of a program.
-    fn is_excused(&self, machine: &str, spec: &Spec, ended: &Ending) -> bool {
-        if self.has_damaged_disk(machine) {
-            return true;
-        }
-        let is_stop = |it: &i32| [Exit::Signal(*it), Exit::Status(128 + it)].contains(&ended.exit);
-        if STOP_SIGNALS.iter().any(is_stop) && self.was_commanded(machine, ended) {
-            return true;
-        }
-        let (world, state) = (self.0.world, self.0.state.lock());
-        let mut faults = world.faults();
-        faults.retain(|it| it.until.is_none_or(|until| until >= ended.began));
+    /// Returns whether a machine's disk is damaged, or has failed a call since `began`.
+    fn has_bad_disk(&self, machine: &str, began: Duration) -> bool {
         let of_disks = [
             Fault::FullDisk { machine: machine.to_owned() },
             Fault::FailingDisk { machine: machine.to_owned() },
@@ -204,12 +232,31 @@ impl Programs {
                     .iter()
                     .any(|it| it.kind() == report.kind && it.targets() == report.targets)
         };
+        self.has_damaged_disk(machine) || self.faults_since(began).iter().any(is_of_disk)
+    }
+
+    fn faults_since(&self, began: Duration) -> Vec<FaultReport> {
+        let mut faults = self.0.world.faults();
+        faults.retain(|fault| fault.until.is_none_or(|until| until >= began));
+        faults
+    }
+
+    /// Returns whether a fault explains the failure of a program.
+    fn is_excused(&self, machine: &str, spec: &Spec, ended: &Ending) -> bool {
+        if self.has_bad_disk(machine, ended.began) {
+            return true;
+        }
+        let is_stop = |it: &i32| [Exit::Signal(*it), Exit::Status(128 + it)].contains(&ended.exit);
+        if STOP_SIGNALS.iter().any(is_stop) && self.was_commanded(machine, ended) {
+            return true;
+        }
+        let (world, state) = (self.0.world, self.0.state.lock());
         // A member gives up if it cannot join, and the final checks show whether that lasts.
         let is_disturbed = spec.role == Role::Member
-            || !faults.is_empty()
+            || !self.faults_since(ended.began).is_empty()
             || state.disturbed_until > ended.began
             || state.commanded.values().any(|at| *at >= ended.began)
             || state.machines.keys().any(|name| !world.has_power(name));
-        faults.iter().any(is_of_disk) || (GIVEN_UP.contains(&ended.exit) && is_disturbed)
+        GIVEN_UP.contains(&ended.exit) && is_disturbed
     }
 }

@@ -79,7 +79,7 @@ impl Programs {
             let (programs, plane, own) = (programs.clone(), plane.clone(), own.clone());
             async move {
                 let (lock, identity) = (own.0.component.name(), &env.identity().machine);
-                let (mut supervisor, _tasks) = match plane.spawn(&env, &own.0, &own.1).await {
+                let (mut supervisor, _tasks) = match plane.spawn(&env, &own.0, &own.1) {
                     Ok(started) => started,
                     Err(error) => programs.fail(format!("{lock} on {identity}: {error}")).await,
                 };

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_containers::{Notice, Runtime};
+use harness_containers::{Container, Notice, Runtime, Selector};
+use harness_programs::Crash;
 use harness_scenario::RunError;
 use harness_scenario::outcome::event_kind::{PROGRAM_EXITED, PROGRAM_WARNING};
 use harness_vtime::Exit;
@@ -52,6 +53,12 @@ impl Containers {
                     known.failures += 1;
                     known.error = fails_at_every_start(label, &ending);
                 }
+                Notice::Crashed(container, _, crash) => {
+                    programs.inspect(|it| it.judge_pod(&container, &crash, false));
+                }
+                Notice::WorkerCrashed(container, _, crash) => {
+                    programs.inspect(|it| it.judge_pod(&container, &crash, true));
+                }
                 Notice::Warning(text) if warnings.insert(text.clone()) => {
                     tracing::info!(kind = PROGRAM_WARNING, "{text}");
                     // Most pods start before the timeline does.
@@ -71,6 +78,19 @@ impl Containers {
                 RunError::CannotRun(format!("{}\n{why}", it.error))
             }
             (error, _) => error,
+        }
+    }
+}
+
+impl Programs {
+    fn judge_pod(&self, container: &Container, crash: &Crash, is_of_worker: bool) {
+        let mut images = self.0.request.scenario.manifests.images.iter();
+        let image = images.find(|image| Selector(image.name.clone()).matches(&container.image));
+        let image = image.expect("a container that runs has a program");
+        if is_of_worker && image.allows_worker_crashes {
+            self.note(crash.cause.describe(&image.name));
+        } else {
+            self.record_crash(&image.name, &container.label, crash);
         }
     }
 }

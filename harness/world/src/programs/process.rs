@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::Fuse;
 use harness_env::Env;
-use harness_programs::{Container, Crash, Ending, Machine, Owner, Supervisor, ansi};
+use harness_programs::{Crash, Ending, Machine, Owner, Supervisor, ansi};
 use harness_vtime::{Child, Error, Exit, Launch, Points, Rest};
 
 use super::trap::Traps;
@@ -32,6 +32,8 @@ pub(crate) enum Reader<'a> {
 /// The machine around a program.
 struct Run<'a, 'r, Stop> {
     programs: &'a Programs,
+    machine: &'a str,
+    spec: &'a Spec,
     /// The name of the program in messages.
     label: String,
     began: Duration,
@@ -58,7 +60,9 @@ impl<Stop: Future<Output = ()> + Send> Owner for Run<'_, '_, Stop> {
         }
     }
 
-    fn worker_crash(&mut self, _: Crash) {}
+    fn worker_crash(&mut self, crash: Crash) {
+        self.programs.judge_worker(self.machine, self.spec, self.began, &crash);
+    }
 
     fn assertion(&mut self, line: &str) {
         let Shared { world, state, .. } = &*self.programs.0;
@@ -142,8 +146,8 @@ impl Programs {
 
     fn owner<'a, 'r, Stop>(
         &'a self,
-        env: &Env,
-        spec: &Spec,
+        env: &'a Env,
+        spec: &'a Spec,
         stop: Pin<&'a mut Fuse<Stop>>,
         reader: Reader<'r>,
     ) -> Run<'a, 'r, Stop> {
@@ -152,6 +156,8 @@ impl Programs {
         self.0.state.lock().exits.note_start(&label);
         Run {
             programs: self,
+            machine,
+            spec,
             label,
             began: self.0.world.now(),
             records: 0,
@@ -173,24 +179,19 @@ impl Programs {
     pub(super) async fn spawn(&self, env: &Env, spec: &Spec) -> Supervisor {
         let (world, name) = (self.0.world, &env.identity().machine);
         let (machine, interface) = self.boot(name).await;
-        loop {
-            let container = self.0.state.lock().containers.get(name).cloned();
-            let container = container.filter(|it| spec.role == Role::Command && it.is_alive());
-            let launch = self.prepare(env, spec, &machine, container.is_some()).await;
-            let (own, program) = (container.clone(), spec.words[0].clone().into());
-            let started = harness_programs::in_director(world, move || match own {
-                Some(container) => container.exec(world, launch, program),
-                None => Supervisor::start(world, launch),
-            });
-            match started.await {
-                Ok(mut supervisor) => {
-                    supervisor.child.join(&interface);
-                    return supervisor;
-                }
-                Err(_) if container.is_some_and(|it: Container| !it.is_alive()) => {}
-                Err(error) => self.fail(error).await,
-            }
-        }
+        let container = self.0.state.lock().containers.get(name).cloned();
+        let container = container.filter(|it| spec.role == Role::Command && it.is_alive());
+        let launch = self.prepare(env, spec, &machine, container.is_some()).await;
+        let started = match container {
+            Some(container) => container.exec(world, launch, spec.words[0].clone().into()),
+            None => Supervisor::start(world, launch),
+        };
+        let mut supervisor = match started {
+            Ok(supervisor) => supervisor,
+            Err(error) => self.fail(error).await,
+        };
+        supervisor.child.join(&interface);
+        supervisor
     }
 
     async fn prepare(&self, env: &Env, spec: &Spec, machine: &Machine, is_guest: bool) -> Launch {

@@ -188,4 +188,12 @@ impl Sim {
     pub fn program_in(self, zone: &str, name: &str, program: impl Into<Program>) -> Starting {
         host::start(name, zone, program.into())
     }
+
+    /// Lets real programs survive the crash of a subprocess or the panic of a thread, as a server does that replaces
+    /// its workers. A crash of the first process still fails the test.
+    ///
+    /// `name` is a host, a Service or an image, and can be added later.
+    pub fn allow_worker_crashes(self, name: &str) {
+        units().resilient.borrow_mut().push(name.to_owned());
+    }
 }

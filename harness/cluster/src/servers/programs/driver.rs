@@ -92,7 +92,7 @@ struct Site<'a> {
 }
 
 struct Execution<'a> {
-    unit: &'a Unit,
+    unit: &'a Rc<Unit>,
     program: &'a Program,
     purpose: Purpose<'a>,
 }
@@ -153,7 +153,7 @@ impl Execution<'_> {
             launch.env(name, value);
         }
         launch.address(env.ip()).seed(env.rng("seed").bits());
-        launch.busy_limit(config().cpu_limit).watch().bytecode_from(harness_programs::compile_once);
+        launch.busy_limit(config().cpu_limit).long_output();
         if matches!(purpose, Purpose::Output) {
             launch.keep_output();
         }

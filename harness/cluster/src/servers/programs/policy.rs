@@ -1,12 +1,14 @@
 //! Decides what a program's output, crashes and end mean for a test in `sim()`.
 
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::Fuse;
 use harness_env::host::BoxFuture;
 use harness_programs::{Cause, Crash, Ending, Owner, ansi};
 use harness_vtime::{Child, Exit, Incident, Interface, Rest};
+use send_wrapper::SendWrapper;
 
 use super::Program;
 use super::assertions::program_assertions;
@@ -22,9 +24,7 @@ use crate::state::report::{fail, fail_as_inconclusive, report};
 pub(super) struct Policy<'a> {
     /// The host or pod.
     owner: String,
-    host: String,
-    is_pod: bool,
-    restarts_on_error: bool,
+    unit: SendWrapper<Rc<Unit>>,
     disk_errors: DiskErrors,
     program: &'a Program,
     purpose: Purpose<'a>,
@@ -36,7 +36,7 @@ pub(super) struct Policy<'a> {
 
 impl<'a> Policy<'a> {
     pub fn new(
-        unit: &Unit,
+        unit: &Rc<Unit>,
         program: &'a Program,
         purpose: Purpose<'a>,
         interface: Interface,
@@ -44,10 +44,8 @@ impl<'a> Policy<'a> {
     ) -> Self {
         Policy {
             owner: unit.label(),
-            host: unit.host.clone(),
-            is_pod: unit.pod.is_some(),
             disk_errors: DiskErrors::from_now(&unit.host),
-            restarts_on_error: units().restarts_on_error(unit),
+            unit: SendWrapper::new(unit.clone()),
             program,
             purpose,
             interface,
@@ -68,7 +66,7 @@ impl<'a> Policy<'a> {
             return Err(error.into());
         }
         // A real container ends with its first process too.
-        if exit == Exit::Status(0) && has_orphans && !is_asked && !self.is_pod {
+        if exit == Exit::Status(0) && has_orphans && !is_asked && self.unit.pod.is_none() {
             fail_as_inconclusive(&format!(
                 "{name} on {} has left a process running, but a program ends with its first process. Keep a \
                  server in the foreground, or end the script with `wait`",
@@ -105,8 +103,11 @@ impl<'a> Policy<'a> {
 
     /// A PID that a command has read from the server's files means another process in its own container.
     fn refuse_signal(&self, sender: &str) {
-        let has_server =
-            programs().servers.borrow().get(&self.host).is_some_and(|it| it.strong_count() > 0);
+        let has_server = programs()
+            .servers
+            .borrow()
+            .get(&self.unit.host)
+            .is_some_and(|it| it.strong_count() > 0);
         if has_server
             && matches!(self.purpose, Purpose::Command | Purpose::Output)
             && !self.is_stopping
@@ -115,7 +116,7 @@ impl<'a> Policy<'a> {
                 "{sender} on {} has sent a signal that cannot reach the host's server, because each program has \
                  its own processes. Use the server's protocol, as with `select pg_reload_conf()`, or \
                  `sim.terminate` and `sim.restart`",
-                self.host
+                self.unit.host
             ));
         }
     }
@@ -155,7 +156,11 @@ impl Owner for Policy<'_> {
     }
 
     fn worker_crash(&mut self, crash: Crash) {
-        self.report(&crash);
+        if units().allows_worker_crashes(&self.unit) {
+            report().detail(crash.cause.describe(&self.owner));
+        } else {
+            self.report(&crash);
+        }
     }
 
     fn incident(&mut self, incident: Incident) {
@@ -177,7 +182,7 @@ impl Owner for Policy<'_> {
     /// It may if it would start again.
     fn tolerates_exit(&self) -> bool {
         let is_supervised = matches!(self.purpose, Purpose::Host(_) | Purpose::Pod);
-        self.restarts_on_error || (is_supervised && self.disk_errors.are_recent())
+        units().restarts_on_error(&self.unit) || (is_supervised && self.disk_errors.are_recent())
     }
 
     async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
@@ -195,7 +200,7 @@ impl Owner for Policy<'_> {
         (&mut self.stop).await;
         self.is_stopping = true;
         // The first process of a real container also ignores a signal that it does not handle.
-        if self.is_pod {
+        if self.unit.pod.is_some() {
             child.signal(self.program.stop_signal);
         } else {
             child.signal_or_kill(self.program.stop_signal);

@@ -13,7 +13,7 @@ use crate::operator::state::fields::Rewritten;
 use crate::operator::state::given::Given;
 use crate::operator::state::mirror::Change;
 use crate::operator::state::pattern::Pattern;
-use crate::search::{Entry, History, ProgramExit, RunResult};
+use crate::search::{Entry, History, ProgramCrash, ProgramExit, RunResult};
 
 /// How a run without faults differs from the first one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,6 +73,7 @@ pub(crate) struct Evidence {
     /// The time at which the last fault ended.
     pub end_of_faults: Duration,
     pub assertions: Assertions,
+    pub crashes: Vec<ProgramCrash>,
     /// The time of the verdict, if the run continued after it to look for a repair.
     pub judged_at: Option<Duration>,
     /// Only the first run has these two.

@@ -10,6 +10,7 @@ mod assignments;
 mod availability;
 mod check;
 mod commands;
+mod crashes;
 mod deletions;
 mod determinism;
 pub(crate) mod doubts;
@@ -31,6 +32,7 @@ mod requests;
 pub(crate) mod rest;
 mod storm;
 mod violations;
+mod worker_crashes;
 pub(crate) mod written_once;
 
 use serde::{Deserialize, Serialize};
@@ -78,6 +80,8 @@ register! {
     permissions::Permissions,
     exits::Exits,
     assertions::ProgramAssertions,
+    crashes::Crashes,
+    worker_crashes::WorkerCrashes,
     requests::Requests,
     reaction::Reaction,
     health::Health,

@@ -214,6 +214,7 @@ async fn direct(
         programs: stage.pods.iter().flat_map(|it| it.runtime.selectors()).cloned().collect(),
         lacks_parts,
         assertions,
+        crashes: stage.host.crashes(),
         judged_at: director.judged_at.map(|(at, _)| at),
         observed,
         periodic: director.rest.tolerance.periodic,

@@ -14,7 +14,7 @@ use super::connections::{Connections, Program};
 use super::webhooks::Webhooks;
 use crate::cluster::Cluster;
 use crate::pods::Images;
-use crate::search::{Launcher, OutputLine, Replicas, Sender, Settings};
+use crate::search::{Launcher, OutputLine, ProgramCrash, Replicas, Sender, Settings};
 use crate::service::{ClientSettings, Stamp};
 
 /// A way to run an operator.
@@ -75,6 +75,11 @@ pub(crate) trait Host: Send + Sync {
     /// Returns the assertions that the programs have reported.
     fn assertions(&self) -> harness_containers::Assertions {
         Default::default()
+    }
+
+    /// Returns the crashes of real programs so far.
+    fn crashes(&self) -> Vec<ProgramCrash> {
+        Vec::new()
     }
 
     /// Ends the run, in the director's task. Returns the program's log.

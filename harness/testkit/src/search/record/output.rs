@@ -1,6 +1,8 @@
-//! What the tested programs leave behind besides their requests: log lines and exits.
+//! What the tested programs leave behind besides their requests: log lines, exits and crashes.
 
 use std::time::Duration;
+
+use harness_programs::Crash;
 
 /// A line of a program's log.
 #[derive(Clone, Debug)]
@@ -28,6 +30,17 @@ impl OutputLine {
             None => summary.to_owned(),
         }
     }
+}
+
+/// A crash of a real program.
+#[derive(Clone)]
+pub(crate) struct ProgramCrash {
+    pub at: Duration,
+    /// The executable or the image, which has the same name in every run.
+    pub program: String,
+    /// Whether its first process has gone on.
+    pub is_of_worker: bool,
+    pub crash: Crash,
 }
 
 /// An exit that no fault caused, or the panic of a task.

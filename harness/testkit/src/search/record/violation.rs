@@ -97,7 +97,7 @@ pub(crate) struct Violation {
     /// Those that 0.2.0 did not report, and those that it may have reported besides. Its entries still have to match.
     pub recent: BTreeSet<String>,
     pub excused: BTreeSet<String>,
-    /// Those that 0.3.0 did not report.
+    /// Those that 0.3.0 did not report. Later checks add theirs too.
     pub newest: BTreeSet<String>,
     /// For each symptom about a field, the symptom that names only its object.
     pub object_symptoms: BTreeMap<String, String>,

@@ -117,7 +117,9 @@ impl Scheduler {
         let group = self.group_of_volume(&file);
         let is_report = call != Call::statx && self.disguise_report(&mut words);
         let listed = self.listed_inode(&file);
-        if self.settings.is_watched {
+        // Without a disk, the numbers of a volume's files would not outlast the container.
+        let has_disk = self.settings.disk.is_some();
+        if has_disk {
             self.renumber(call, inode, &mut words);
         }
         if let Some(listed) = listed {
@@ -127,7 +129,7 @@ impl Scheduler {
             && group.is_none()
             && !is_report
             && listed.is_none()
-            && !self.settings.is_watched
+            && !has_disk
         {
             return Ok(CONTINUE);
         }
