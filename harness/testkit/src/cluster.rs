@@ -85,7 +85,7 @@ impl ClusterConfig {
         F: Future<Output = T>,
     {
         let director = |cluster: Cluster| {
-            cluster.world.on_panic(|panic| {
+            cluster.world.on_panic(|panic, _| {
                 // The test's own panic hook prints that of the director.
                 if panic.process_id.is_some() {
                     let Event { process, machine, at, message, .. } = panic;

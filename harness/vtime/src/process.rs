@@ -17,7 +17,7 @@ use rustix::process::{
 };
 
 use crate::go::{Counter, Sites};
-use crate::kernel::PointEntry;
+use crate::kernel::{Executed, PointEntry};
 use crate::libraries;
 use crate::random::Stream;
 use crate::rust::{self, Panics};
@@ -157,7 +157,7 @@ impl Process {
     /// Lets a Go program count nanoseconds from a random start in place of the cycles of the processor, from the next
     /// [`Process::set_clock`] on.
     pub fn replace_counter(&mut self) -> Option<()> {
-        let counter = Counter::find(&File::open(format!("/proc/{}/exe", self.pid)).ok()?)?;
+        let counter = Counter::find(Executed::by(self.pid).ok()?.file())?;
         let entry = self.auxiliary(libc::AT_ENTRY)?;
         self.write(entry.wrapping_add(counter.code), &counter.load()).ok()?;
         let start = self.random.bytes.u32(..).into();
@@ -173,7 +173,7 @@ impl Process {
     /// Gives the functions of a Go program that the patterns select a point each, before any of them runs.
     pub fn add_points(&mut self, patterns: &[String]) -> Option<()> {
         self.image.counter?;
-        let sites = Sites::find(&File::open(format!("/proc/{}/exe", self.pid)).ok()?, patterns)?;
+        let sites = Sites::find(&Executed::by(self.pid).ok()?, patterns)?;
         let entry = self.auxiliary(libc::AT_ENTRY)?;
         for (address, bytes) in &sites.patches {
             self.write(entry.wrapping_add(*address), bytes).ok()?;
@@ -187,7 +187,7 @@ impl Process {
 
     /// Makes a Rust program stop with `SIGTRAP` when it panics, if it has symbols.
     pub fn break_at_panics(&mut self) -> Option<Panics> {
-        let program = File::open(format!("/proc/{}/exe", self.pid)).ok().filter(|_| !self.is_go());
+        let program = Executed::by(self.pid).ok().filter(|_| !self.is_go());
         let panics = rust::find_panics(&program?)?;
         if let Panics::At { before_hook, after_hook } = panics {
             self.add_breakpoint(Breakpoint::AfterHook, after_hook)?;

@@ -1,13 +1,11 @@
 //! Finds the functions through which every panic of a Rust program passes.
 
-use std::fs::File;
-
 use memchr::{memchr, memmem, memrchr};
 use object::LittleEndian;
 use object::elf::{FileHeader64, SHT_SYMTAB, STT_FUNC};
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 
-use crate::kernel::Mapping;
+use crate::kernel::Executed;
 
 /// The standard library keeps this function for debuggers. Rust 1.88 and later mangle its name.
 const NAME: &[u8] = b"rust_panic\0";
@@ -29,8 +27,8 @@ pub(crate) enum Panics {
 }
 
 /// Returns `None` for a program that is not written in Rust.
-pub(crate) fn find_panics(program: &File) -> Option<Panics> {
-    let mapping = Mapping::of_program(program).ok()?;
+pub(crate) fn find_panics(program: &Executed) -> Option<Panics> {
+    let mapping = program.map().ok()?;
     search(mapping.bytes()).or_else(|| has_mark(mapping.bytes())?.then_some(Panics::Hidden))
 }
 

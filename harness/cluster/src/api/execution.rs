@@ -22,7 +22,7 @@ use crate::hosts::units::units;
 use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
 use crate::model::naming::{TEST_HOST, process_label, spare_host};
-use crate::model::outcome::{Failure, Run, Transcript};
+use crate::model::outcome::{Failure, Reason, Run, Transcript};
 use crate::runner::settings::number_from_env;
 use crate::runner::stall::stall_handler;
 use crate::runner::terminal::{print_uncaptured, print_warnings};
@@ -62,7 +62,9 @@ impl Builder {
         let missing = pinned.and_then(|schedule| trace.missing_item(schedule));
         match (result, missing.or(transcript.gap.clone())) {
             (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
-            (Err(message), _) | (_, Some(message)) => Err(Failure::new(seed, message, &transcript)),
+            (Err(Reason { message, .. }), _) | (_, Some(message)) => {
+                Err(Failure::new(seed, message, &transcript))
+            }
         }
     }
 
@@ -90,7 +92,7 @@ impl Builder {
             };
             LocalSet::new().run_until(self.supervise(test.boxed_local())).await;
             let mut transcript = transcribe(replay.clone());
-            let failure = units().refused_call().or(report().failure());
+            let failure = units().refused_call().map(Reason::from).or(report().failure());
             if let Some(directory) =
                 artifacts.filter(|_| failure.is_some() || self.config.detail.is_replay)
             {
@@ -135,9 +137,10 @@ impl Builder {
 
     /// Starts the cluster and runs the test until it returns or something fails.
     async fn supervise(&self, test: impl Future<Output = Result>) {
-        world().on_panic(|panic| {
+        world().on_panic(|panic, location| {
             let name = process_label(&panic.machine, &panic.process);
-            fail(format!("{name} panicked: {}", panic.message));
+            let message = format!("{name} panicked: {}", panic.message);
+            fail(Reason { message, location: location.map(str::to_owned) });
         });
         world().on_busy_loop(|| {
             let message = "tasks ran a million times without virtual time passing; a loop probably retries or yields without sleeping";
@@ -165,7 +168,7 @@ impl Builder {
             result = AssertUnwindSafe(main).catch_unwind() => result,
         };
         if let Ok(Err(error)) = &result {
-            fail(format!("the test returned an error: {}", error.report()));
+            fail(error.returned_by("the test"));
         }
         // Panics are reported between polls.
         tokio::task::yield_now().await;

@@ -73,7 +73,7 @@ impl<T> ClientResult<T> {
 impl<T> Drop for ClientResult<T> {
     fn drop(&mut self) {
         if let Ok(Err(error)) = self.receiver.try_recv() {
-            fail(format!("{} returned an error: {}", self.host, error.report()));
+            fail(error.returned_by(&self.host));
         }
     }
 }

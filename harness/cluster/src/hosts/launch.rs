@@ -137,7 +137,7 @@ async fn run_user_code(main: OnceMain, env: Env) -> Result<(), String> {
     if world().is_caller_dead() || units().caller().is_some_and(restarts) {
         return Err(error.message().to_owned());
     }
-    fail(format!("{label} returned an error: {}", error.report()));
+    fail(error.returned_by(&label));
     Ok(())
 }
 

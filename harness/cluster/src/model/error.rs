@@ -1,10 +1,13 @@
 //! The error type of tests and hosts.
 
 use std::fmt;
+use std::io::{self, ErrorKind, Read};
 use std::panic::Location;
 
 #[cfg(feature = "etcd")]
 use mini_etcd::client::Code;
+
+use super::outcome::Reason;
 
 /// The result of a test, a host or a client.
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;
@@ -18,7 +21,7 @@ pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 pub struct Error {
     message: String,
     /// Usually shows the error's sources, which `Display` leaves out.
-    debug: Option<String>,
+    debug: String,
     location: &'static Location<'static>,
     had_no_effect: bool,
     http_status: Option<u16>,
@@ -67,20 +70,26 @@ impl Error {
 
     /// Puts `context` in front of the message.
     pub(crate) fn context(self, context: String) -> Self {
-        Error { message: format!("{context}: {}", self.message), ..self }
+        let message = format!("{context}: {}", self.message);
+        let debug =
+            if adds_nothing(&self.debug, &self.message) { message.clone() } else { self.debug };
+        Error { message, debug, ..self }
     }
 
-    pub(crate) fn report(&self) -> String {
+    /// Returns the failure of a run in which `who` has returned this.
+    pub(crate) fn returned_by(&self, who: &str) -> Reason {
         let Error { message, debug, location, .. } = self;
-        let mut text = message.clone();
         // A location in this crate would not help the user.
-        if !location.file().starts_with(file!().trim_end_matches("model/error.rs")) {
+        let is_ours = location.file().starts_with(file!().trim_end_matches("model/error.rs"));
+        let location = (!is_ours).then(|| location.to_string());
+        let mut text = format!("{who} returned an error: {message}");
+        if let Some(location) = &location {
             text += &format!(" ({location})");
         }
-        if let Some(debug) = debug {
+        if !adds_nothing(debug, message) {
             text += &format!("\n  {debug}");
         }
-        text
+        Reason { message: text, location }
     }
 }
 
@@ -89,7 +98,7 @@ impl<E: fmt::Display + fmt::Debug> From<E> for Error {
     fn from(error: E) -> Self {
         let message = format!("{error:#}");
         Error {
-            debug: Some(format!("{error:?}")).filter(|debug| !repeats(debug, &message)),
+            debug: format!("{error:?}"),
             message,
             location: Location::caller(),
             had_no_effect: false,
@@ -100,17 +109,21 @@ impl<E: fmt::Display + fmt::Debug> From<E> for Error {
     }
 }
 
-/// Returns whether an error's `Debug` text only repeats its message: it is a string, or an I/O error without a source.
+/// Returns whether an error's `Debug` text is that of a string or an I/O error without a source.
 ///
-/// The text has to decide, because a boxed or borrowed error cannot be downcast here.
-fn repeats(debug: &str, message: &str) -> bool {
-    let quoted = format!("{message:?}");
-    match debug.split_once([':', '(']) {
-        _ if debug == message || debug == quoted => true,
-        Some(("Os { code" | "Kind", _)) => true,
-        Some(("Custom { kind" | "Error { kind", rest)) => rest.ends_with(&format!(": {quoted} }}")),
-        _ => false,
-    }
+/// A boxed or borrowed error cannot be downcast, and the format is not promised. So this compares with such errors.
+fn adds_nothing(debug: &str, message: &str) -> bool {
+    /// `EHWPOISON`, the last error number of Linux.
+    const CODE_MAX: i32 = 133;
+    let of_system = || (1..=CODE_MAX).map(io::Error::from_raw_os_error);
+    let others =
+        [ErrorKind::Other, ErrorKind::InvalidData, ErrorKind::UnexpectedEof, ErrorKind::WriteZero];
+    let kinds = of_system().map(|error| error.kind()).chain(others);
+    let of_kinds = kinds.flat_map(|kind| [kind.into(), io::Error::new(kind, message)]);
+    let mut plain = of_system().chain(of_kinds).chain(io::empty().read_exact(&mut [0]).err());
+    debug == message
+        || debug == format!("{message:?}")
+        || plain.any(|error| format!("{error:?}") == debug)
 }
 
 impl fmt::Debug for Error {
@@ -131,17 +144,17 @@ pub(crate) fn parse_version<T: std::str::FromStr<Err: fmt::Display>>(text: &str)
 
 #[test]
 fn io_error_is_reported_once_unless_it_wraps_another() {
-    use std::io::{self, Read};
+    let report = |error: Error| error.returned_by("a").message;
     for error in [
         io::Error::from_raw_os_error(111),
         io::ErrorKind::TimedOut.into(),
         io::Error::other("unknown host \"db\""),
         io::empty().read_exact(&mut [0]).expect_err("no byte"),
     ] {
-        let message = error.to_string();
-        assert_eq!(Error::from(&error).report(), message);
-        assert_eq!(Error::from(Box::<dyn std::error::Error>::from(error)).report(), message);
+        let message = format!("a returned an error: {error}");
+        assert_eq!(report(Error::from(&error)), message);
+        assert_eq!(report(Error::from(Box::<dyn std::error::Error>::from(error))), message);
     }
     let wrapped = io::Error::other("x".parse::<u8>().expect_err("no number"));
-    assert!(Error::from(wrapped).report().contains("ParseIntError"));
+    assert!(report(Error::from(wrapped)).contains("ParseIntError"));
 }

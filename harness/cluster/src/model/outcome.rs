@@ -3,6 +3,7 @@
 use std::fmt;
 
 use harness_sim::Digest;
+use serde::{Deserialize, Serialize};
 
 use super::observed::Observed;
 use super::schedule::Schedule;
@@ -103,6 +104,20 @@ impl fmt::Debug for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+/// Why a run has failed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Reason {
+    pub message: String,
+    /// The place in the user's code, such as `src/lib.rs:7:5`. The message has it too.
+    pub location: Option<String>,
+}
+
+impl From<String> for Reason {
+    fn from(message: String) -> Self {
+        Reason { message, location: None }
+    }
+}
 
 /// The texts that remain of a run.
 pub(crate) struct Transcript {

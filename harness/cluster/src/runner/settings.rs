@@ -31,7 +31,8 @@ pub fn number_from_env<T: FromStr<Err = std::num::ParseIntError>>(name: &str) ->
     }
 }
 
-pub(crate) fn jobs() -> usize {
+/// Returns the number of parallel runs.
+pub fn jobs() -> usize {
     number_from_env("ANATOMY_JOBS").or(thread::available_parallelism().ok()).map_or(1, NonZero::get)
 }
 

@@ -9,7 +9,7 @@ use harness_sim::{FaultId, FaultReport};
 use tokio::sync::Notify;
 
 use super::journal::journal;
-use crate::model::outcome::inconclusive;
+use crate::model::outcome::{Reason, inconclusive};
 use crate::state::{self, world};
 
 /// A run keeps this many different warnings.
@@ -29,7 +29,7 @@ pub(crate) struct Report {
     gap: OnceCell<String>,
     /// The first difference from a real system that can have caused a failure. A pass still counts.
     caveat: OnceCell<String>,
-    failure: OnceCell<String>,
+    failure: OnceCell<Reason>,
     has_failed: Notify,
 }
 
@@ -39,9 +39,9 @@ pub(crate) fn report() -> Rc<Report> {
 
 /// Ends the run, if it is still active. Only the first failure is reported, because later ones usually
 /// follow from it.
-pub(crate) fn fail(message: String) {
+pub(crate) fn fail(reason: impl Into<Reason>) {
     if let Some(report) = state::find::<Report>() {
-        _ = report.failure.set(message);
+        _ = report.failure.set(reason.into());
         report.has_failed.notify_one();
     }
 }
@@ -197,9 +197,10 @@ impl Report {
         }
     }
 
-    pub fn failure(&self) -> Option<String> {
-        let failure = self.failure.get()?;
-        Some(self.caveat.get().map_or(failure.clone(), |caveat| format!("{failure}\n{caveat}")))
+    pub fn failure(&self) -> Option<Reason> {
+        let mut reason = self.failure.get()?.clone();
+        reason.message.extend(self.caveat.get().map(|caveat| format!("\n{caveat}")));
+        Some(reason)
     }
 
     pub async fn failed(&self) {

@@ -77,7 +77,9 @@ fn follow(tree: &mut impl ValueTree, verdicts: &[bool]) -> bool {
             return true;
         };
         known.insert(value, fails);
-        if !if fails { tree.simplify() } else { tree.complicate() } {
+        // A failing value may have a simpler one. After one that passes, the tree goes part of the way back.
+        let has_next = if fails { tree.simplify() } else { tree.complicate() };
+        if !has_next {
             break;
         }
     }

@@ -5,20 +5,31 @@
 
 use std::cell::{Cell, RefCell};
 use std::panic::PanicHookInfo;
+use std::rc::Rc;
 use std::sync::Once;
 
 use super::{refused_call, task};
-use crate::logging::logs::{Listener, event_in};
+use crate::logging::logs::event_in;
 use crate::model::ids::ProcessId;
+use crate::model::record::Event;
 use crate::state::current;
 use crate::thread::entropy;
 use crate::thread::handoff::on_run_thread;
 use crate::thread::role::is_inside;
 
+/// Takes a panic and its source location.
+type Listener = Rc<dyn Fn(&Event, Option<&str>)>;
+
+struct Queued {
+    process: Option<ProcessId>,
+    message: String,
+    location: Option<String>,
+}
+
 thread_local! {
     /// Checked after every poll, so it is cheaper to read than the queue.
     static HAS_QUEUED: Cell<bool> = const { Cell::new(false) };
-    static QUEUE: RefCell<Vec<(Option<ProcessId>, String)>> = const { RefCell::new(Vec::new()) };
+    static QUEUE: RefCell<Vec<Queued>> = const { RefCell::new(Vec::new()) };
     static LISTENERS: RefCell<Vec<Listener>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -44,7 +55,9 @@ fn record(info: &PanicHookInfo<'_>) -> Option<ProcessId> {
     let process = current::process();
     // A killed process's code would not have run on a real machine, and gets false results here.
     if !(is_inside() && current::is_dead()) {
-        QUEUE.with_borrow_mut(|queue| queue.push((process, task::describe_panic(info))));
+        let message = task::describe_panic(info);
+        let location = info.location().map(ToString::to_string);
+        QUEUE.with_borrow_mut(|queue| queue.push(Queued { process, message, location }));
         HAS_QUEUED.set(true);
     }
     process.inspect(|_| task::record_panic(info))
@@ -61,9 +74,12 @@ pub(crate) fn deliver() {
 #[cold]
 fn deliver_queued() {
     HAS_QUEUED.set(false);
-    for (process, message) in QUEUE.take() {
+    for Queued { process, message, location } in QUEUE.take() {
         let Some(panic) = event_in(process, "ERROR", message) else { return };
-        LISTENERS.with_borrow(Vec::clone).iter().for_each(|listener| listener(&panic));
+        LISTENERS
+            .with_borrow(Vec::clone)
+            .iter()
+            .for_each(|listener| listener(&panic, location.as_deref()));
     }
 }
 

@@ -140,7 +140,7 @@ impl Run {
 impl Host for Run {
     fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
         let machines = launches.iter().map(|it| it.machine.clone()).collect();
-        Replicas::new(world, machines, false, ChildLauncher { run: self, launches })
+        Replicas::new(world, machines, ChildLauncher { run: self, launches })
     }
 
     fn start_outside(&self, name: &str, machine: &str, port: u16) -> Option<Process> {

@@ -7,7 +7,6 @@
 //! draws random numbers, so the scheduler could not preempt it exactly in another way.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::sync::Arc;
 
 use harness_env::Lock;
@@ -17,7 +16,7 @@ use object::read::elf::{FileHeader, ProgramHeader, SectionHeader};
 
 use super::functions::{self, Function};
 use super::{Version, version};
-use crate::kernel::{Mapping, PointEntry, point_stub};
+use crate::kernel::{Executed, PointEntry, point_stub};
 
 const COUNTING: &str = "runtime.selectgo";
 const PAGE_SIZE: u64 = 4096;
@@ -52,9 +51,9 @@ pub(crate) struct Sites {
 
 impl Sites {
     /// Returns `None` if the functions of a running program cannot be found.
-    pub fn find(program: &File, patterns: &[String]) -> Option<Arc<Sites>> {
-        let key = (version(program)?, patterns.to_vec());
-        let read = || search(Mapping::of_program(program).ok()?.bytes(), patterns).map(Arc::new);
+    pub fn find(program: &Executed, patterns: &[String]) -> Option<Arc<Sites>> {
+        let key = (version(program.file())?, patterns.to_vec());
+        let read = || search(program.map().ok()?.bytes(), patterns).map(Arc::new);
         FOUND.lock().entry(key).or_insert_with(read).clone()
     }
 }

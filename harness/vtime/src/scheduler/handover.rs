@@ -1,15 +1,16 @@
 //! Hands a program's threads to a [snapshot](crate::Snapshot), and continues with their copies.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 
+use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::Scheduler;
 use super::census::PATIENCE_MIN;
 use super::thread::{Parked, State, Thread, Wait};
-use crate::kernel::{Listener, Received, Registers, Stop, await_stop, replace_descriptor};
+use crate::kernel::{Listener, Received, Registers, Reply, Stop, await_stop, replace_descriptor};
+use crate::snapshot::error::{Deadline, Result, killed};
 use crate::task::Task;
 
 /// A thread that is about to make the call in which it has waited.
@@ -43,30 +44,36 @@ impl Scheduler {
     }
 
     /// Stops all threads, and returns them in the order of their creation. They cannot continue afterwards.
-    pub fn stop_threads(&mut self) -> io::Result<Vec<Stopped>> {
+    pub fn stop_threads(&mut self) -> Result<Vec<Stopped>> {
         let mut stopped = Vec::new();
-        for index in 0..self.threads.len() {
-            let thread = &self.threads[index];
-            let (tracee, pid, number) = (thread.tracee(), thread.pid, thread.number);
-            let registers = match thread.state {
-                State::Calling(call) | State::Parked(Parked { call: Some(call), .. }) => {
-                    self.take_back(index, call).map_err(|_| killed())?
-                }
-                _ => {
-                    tracee.interrupt();
-                    let Stop::Returns(_) = tracee.wait() else { return Err(killed()) };
-                    let mut registers = tracee.registers();
-                    registers.repeat_call();
-                    registers
-                }
+        for thread in &self.threads {
+            let tracee = thread.tracee();
+            tracee.interrupt();
+            let received = match thread.state {
+                State::Calling(call) | State::Parked(Parked { call: Some(call), .. }) => Some(call),
+                _ => None,
             };
-            stopped.push(Stopped { tid: tracee.0, pid, number, registers });
+            if let Some(call) = received {
+                self.listener.reply(call.id, Reply::Fail(Errno::INTR));
+            }
+            let stop = Deadline::of_step().stop_of(tracee)?;
+            if received.is_none() && !matches!(stop, Stop::Returns(_)) {
+                return Err(killed());
+            }
+            let mut registers = tracee.registers();
+            registers.repeat_call();
+            stopped.push(Stopped {
+                tid: tracee.0,
+                pid: thread.pid,
+                number: thread.number,
+                registers,
+            });
         }
         Ok(stopped)
     }
 
     /// Replaces each thread by its copy, which is in the state of [`Stopped`], and lets that begin its wait again.
-    pub fn adopt(&mut self, copies: &BTreeMap<i32, i32>) -> io::Result<()> {
+    pub fn adopt(&mut self, copies: &BTreeMap<i32, i32>) -> Result<()> {
         self.first = copies[&self.first];
         let first = pidfd_open(Pid::from_raw(self.first).ok_or_else(killed)?, PidfdFlags::empty())?;
         replace_descriptor(self.root.as_raw_fd(), first.as_fd())?;
@@ -113,9 +120,11 @@ fn has_signal(thread: &Thread) -> bool {
     thread.task.status().is_none_or(|status| status.pending != 0)
 }
 
-fn call_again(thread: &mut Thread, listener: &Listener) -> io::Result<()> {
+fn call_again(thread: &mut Thread, listener: &Listener) -> Result<()> {
     thread.tracee().resume(0, false);
+    let deadline = Deadline::of_step();
     let new = loop {
+        deadline.check()?;
         match listener.receive(PATIENCE_MIN * 100) {
             Received::Call(call) => break call,
             _ if thread.tracee().poll().is_some() => return Err(killed()),
@@ -137,17 +146,16 @@ fn call_again(thread: &mut Thread, listener: &Listener) -> io::Result<()> {
     Ok(())
 }
 
-fn block_again(thread: &mut Thread) -> io::Result<()> {
+fn block_again(thread: &mut Thread) -> Result<()> {
     let tracee = thread.tracee();
-    loop {
+    let deadline = Deadline::of_step();
+    tracee.resume(0, true);
+    while !matches!(deadline.stop_of(tracee)?, Stop::Filtered(_)) {
         tracee.resume(0, true);
-        match tracee.wait() {
-            Stop::Filtered(_) => break tracee.resume(0, true),
-            Stop::Ended(_) => return Err(killed()),
-            _ => {}
-        }
     }
+    tracee.resume(0, true);
     loop {
+        deadline.check()?;
         let status = thread.task.status().filter(|_| tracee.poll().is_none()).ok_or_else(killed)?;
         if status.state == 'S' && thread.task.has_slept_since(status) {
             thread.state = State::Blocked(status);
@@ -155,8 +163,4 @@ fn block_again(thread: &mut Thread) -> io::Result<()> {
         }
         await_stop(PATIENCE_MIN);
     }
-}
-
-fn killed() -> io::Error {
-    io::Error::other("has a thread that did not return to its wait")
 }

@@ -14,11 +14,11 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use syscalls::x86_64::Sysno;
 
+use super::error::{Result, about, refuse};
 use super::objects::{Object, Pipe, path_of};
 use super::remote::{Batch, Gift};
 use super::sockets::{self, Pair};
 use super::stamp::identity_of;
-use super::{about, refuse};
 use crate::identity::{FileId, Identity, Originals};
 use crate::kernel::{is_same_description, replace_descriptor};
 use crate::task::read;
@@ -85,7 +85,7 @@ pub(super) struct Opened(Vec<OwnedFd>);
 
 impl Descriptors {
     /// Saves the descriptors of stopped processes, and ours. None of them can be used afterwards.
-    pub fn save(holders: &[Holder<'_>], inherited: &Inherited) -> io::Result<Self> {
+    pub fn save(holders: &[Holder<'_>], inherited: &Inherited) -> Result<Self> {
         let own_pid = getpid().as_raw_pid();
         let mut own_numbers = numbers(own_pid)?;
         own_numbers.retain(|number| own_id(*number).is_some() && !inherited.includes(*number));
@@ -97,7 +97,8 @@ impl Descriptors {
         let own = Holder { pid: own_pid, name: "the test", root: "/".into() };
         own_numbers.retain(|number| !stays_valid(*number, &files));
         saved.own = about(own.name, saved.save_table(&own, own_numbers, &mut files))?;
-        about("a program", saved.assign_epolls().and_then(|()| saved.save_contents(&files)))?;
+        saved.assign_epolls()?;
+        saved.save_contents(&files)?;
         Ok(saved)
     }
 
@@ -107,7 +108,7 @@ impl Descriptors {
         holder: &Holder<'_>,
         numbers: Vec<i32>,
         files: &mut Vec<OwnedFd>,
-    ) -> io::Result<Vec<Slot>> {
+    ) -> Result<Vec<Slot>> {
         let process = pidfd_open(Pid::from_raw(holder.pid).expect("a PID"), PidfdFlags::empty())?;
         let mut table = Vec::new();
         for number in numbers {
@@ -136,7 +137,7 @@ impl Descriptors {
         details: &str,
         root: &Path,
         files: &mut Vec<OwnedFd>,
-    ) -> io::Result<usize> {
+    ) -> Result<usize> {
         let identity = identity_of(file.as_fd())?;
         for (index, (known, copy)) in self.descriptions.iter().zip(&*files).enumerate() {
             if known.identity.id == identity.id
@@ -156,7 +157,7 @@ impl Descriptors {
     }
 
     /// Chooses for each `epoll` a process that still has all of its members under their numbers.
-    fn assign_epolls(&mut self) -> io::Result<()> {
+    fn assign_epolls(&mut self) -> Result<()> {
         for (index, description) in self.descriptions.iter().enumerate() {
             let Object::Epoll(members) = &description.object else { continue };
             let has_members = |table: &[Slot]| {
@@ -178,7 +179,7 @@ impl Descriptors {
         Ok(())
     }
 
-    fn save_contents(&mut self, files: &[OwnedFd]) -> io::Result<()> {
+    fn save_contents(&mut self, files: &[OwnedFd]) -> Result<()> {
         let mut pipes = BTreeMap::<FileId, Vec<usize>>::new();
         for (index, description) in self.descriptions.iter_mut().enumerate() {
             match &mut description.object {
@@ -204,9 +205,9 @@ impl Descriptors {
     }
 
     /// Creates all descriptions, and replaces those of this process.
-    pub fn open(&self, originals: &mut Originals) -> io::Result<Opened> {
+    pub fn open(&self, originals: &mut Originals) -> Result<Opened> {
         let create = |description: &Description| description.object.create(description.flags);
-        let mut files = self.descriptions.iter().map(create).collect::<io::Result<Vec<_>>>()?;
+        let mut files = self.descriptions.iter().map(create).collect::<Result<Vec<_>>>()?;
         for pair in &self.pairs {
             for (index, socket) in pair.create()? {
                 files[self.sockets[index]] = Some(socket);
@@ -323,4 +324,17 @@ impl FileLock {
         let lock = batch.put_words(&[kind as u64, self.start, self.length, 0]);
         batch.call(Sysno::fcntl, &[number as u64, command as u64, lock]);
     }
+}
+
+#[test]
+fn locks_are_read_and_a_lease_is_not() {
+    let parse =
+        |line| FileLock::parse(line).map(|it| (it.command, it.is_exclusive, it.start, it.length));
+    let posix = "lock:\t1: POSIX  ADVISORY  READ 12 00:2f:99 128 135";
+    assert_eq!(parse(posix), Some((Some(libc::F_SETLK), false, 128, 8)));
+    assert_eq!(
+        parse("lock:\t1: FLOCK  ADVISORY  WRITE 12 00:2f:99 0 EOF"),
+        Some((None, true, 0, 0))
+    );
+    assert_eq!(parse("lock:\t1: LEASE  ACTIVE    READ 12 00:2f:99 0 EOF"), None);
 }

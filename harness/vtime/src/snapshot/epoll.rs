@@ -3,13 +3,12 @@
 //! Adding a member reports its present state, although the program may have consumed that edge long ago. So a copy
 //! first gets the quiet members, and discards their events. The others follow in the order of the original's queue.
 
-use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
 use rustix::event::{Timespec, epoll};
 use syscalls::x86_64::Sysno;
 
-use super::refuse;
+use super::error::{Result, refuse};
 use super::remote::Batch;
 use crate::kernel;
 
@@ -32,7 +31,7 @@ pub(super) struct Members {
 
 impl Members {
     /// Consumes the events. `details` is the `fdinfo` of the `epoll`.
-    pub fn save(file: BorrowedFd<'_>, details: &str) -> io::Result<Self> {
+    pub fn save(file: BorrowedFd<'_>, details: &str) -> Result<Self> {
         let mut quiet = Vec::from_iter(details.lines().filter_map(Member::parse));
         // The kernel adds this event to each member, and removes all events from one that has fired.
         if quiet.iter().any(|member| member.events & libc::EPOLLERR as u32 == 0) {
@@ -71,7 +70,7 @@ impl Members {
     }
 
     /// The same for an `epoll` of this process.
-    pub fn add_here(&self, file: BorrowedFd<'_>) -> io::Result<()> {
+    pub fn add_here(&self, file: BorrowedFd<'_>) -> Result<()> {
         let add = |it: &Member| kernel::watch(file.as_raw_fd(), it.number, it.events, it.data);
         self.quiet.iter().try_for_each(add)?;
         take_events(file, self.quiet.len())?;
@@ -98,7 +97,7 @@ impl Member {
     }
 }
 
-fn take_events(file: BorrowedFd<'_>, members: usize) -> io::Result<Vec<epoll::Event>> {
+fn take_events(file: BorrowedFd<'_>, members: usize) -> Result<Vec<epoll::Event>> {
     let mut events = Vec::with_capacity(members + 1);
     epoll::wait(file, rustix::buffer::spare_capacity(&mut events), Some(&Timespec::default()))?;
     Ok(events)

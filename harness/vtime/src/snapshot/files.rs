@@ -16,6 +16,7 @@ use std::sync::Arc;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 
 use super::content::{Attributes, Content};
+use super::error::{Result, refuse};
 use super::stamp::{Stamp, identity_of};
 use crate::container::Store;
 use crate::container::files::{arrange, names, set_mode};
@@ -83,7 +84,7 @@ impl Files {
         nameless: impl Iterator<Item = PathBuf>,
         overlays: Vec<Overlay>,
         mapped: &BTreeSet<FileId>,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let tops = [store.path(""), store.path(store.on_disks(""))];
         let (entries, used, originals) = Default::default();
         let mut files = Files { store, entries, overlays, used, originals };
@@ -109,16 +110,14 @@ impl Files {
         path: PathBuf,
         flags: AtFlags,
         first_names: &mut BTreeMap<FileId, usize>,
-    ) -> io::Result<()> {
-        let unreadable =
-            |error| io::Error::other(format!("a program's file cannot be read: {error}"));
+    ) -> Result<()> {
         let original = Stamp::of(&path, flags)?;
         let first = *first_names.entry(original.identity.id).or_insert(self.entries.len());
         let body = match FileType::from_raw_mode(original.mode) {
             _ if first < self.entries.len() => Body::SameAs(first),
             FileType::Directory if self.is_work_directory(&path) => Body::Work,
-            FileType::Directory => Body::Directory(names(&path).map_err(unreadable)?),
-            FileType::RegularFile => Body::File(Content::save(&path).map_err(unreadable)?),
+            FileType::Directory => Body::Directory(names(&path)?),
+            FileType::RegularFile => Body::File(Content::save(&path)?),
             FileType::Symlink => Body::Link(path.read_link()?),
             _ => Body::Node,
         };
@@ -154,7 +153,7 @@ impl Files {
     }
 
     /// Restores names and contents. Returns the overlays that have to forget their names before [`Files::finish`].
-    pub fn repair(&mut self) -> io::Result<Vec<&Overlay>> {
+    pub fn repair(&mut self) -> Result<Vec<&Overlay>> {
         let mut renamed = Vec::new();
         for index in 0..self.entries.len() {
             let Entry { path, flags, present, .. } = &self.entries[index];
@@ -175,10 +174,10 @@ impl Files {
         let mut stale = BTreeMap::new();
         for (overlay, path) in renamed.iter().filter_map(|path| locate(&self.overlays, path)) {
             if overlay.pinned.iter().any(|pinned| pinned.starts_with(path)) {
-                return Err(io::Error::other(format!(
-                    "a program writes to {}, which also has code that it has loaded; write below /data or /tmp",
+                return refuse(format!(
+                    "writes to {}, which also has code that it has loaded; write below /data or /tmp",
                     overlay.point.join(path).display()
-                )));
+                ));
             }
             stale.insert(&overlay.upper, overlay);
         }
@@ -191,7 +190,7 @@ impl Files {
         index: usize,
         found: Option<Stamp>,
         renamed: &mut Vec<PathBuf>,
-    ) -> io::Result<()> {
+    ) -> Result<()> {
         let entry = &self.entries[index];
         let owner = if let Body::SameAs(first) = entry.body { first } else { index };
         let expected =
@@ -223,9 +222,9 @@ impl Files {
                     kept.is_some_and(|it| it.modified() == entry.original.modified());
                 if (content.restore(&entry.path)? || !is_untouched) && entry.is_mapped {
                     let name = entry.path.file_name().unwrap_or_default().display();
-                    return Err(io::Error::other(format!(
-                        "a program changes the file {name}, which it has loaded or mapped privately"
-                    )));
+                    return refuse(format!(
+                        "changes the file {name}, which it has loaded or mapped privately"
+                    ));
                 }
             }
             _ => {}
@@ -253,7 +252,7 @@ impl Files {
     }
 
     /// Restores attributes, permissions and times, and records the identities that have changed.
-    pub fn finish(&mut self) -> io::Result<()> {
+    pub fn finish(&mut self) -> Result<()> {
         let used = std::mem::take(&mut self.used);
         for Entry { path, flags, attributes, original, .. } in
             used.iter().map(|it| &self.entries[*it])

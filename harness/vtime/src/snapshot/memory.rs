@@ -7,14 +7,13 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use syscalls::x86_64::Sysno;
 
-use super::refuse;
+use super::error::{Result, refuse};
 use super::remote::{Batch, FIRST_DESCRIPTOR, Remote};
 use crate::identity::FileId;
 use crate::task::read;
@@ -65,7 +64,7 @@ pub(super) struct Memory {
 pub(super) type Saved = BTreeSet<(FileId, u64, u64)>;
 
 impl Memory {
-    pub fn save(process: Remote<'_>, saved: &mut Saved) -> io::Result<Self> {
+    pub fn save(process: Remote<'_>, saved: &mut Saved) -> Result<Self> {
         let mut regions = parse(&read(&format!("/proc/{}/smaps", process.tracee.0))?)?;
         // The kernel's own pages, such as those of the vDSO's data, cannot take advice.
         regions.retain(|region| !region.has("io"));
@@ -106,7 +105,7 @@ impl Memory {
     }
 
     /// Undoes what the last copy has written to nameless memory. `batch` is one of the original.
-    pub fn reset(&self, original: Remote<'_>, batch: &mut Batch<'_>) -> io::Result<()> {
+    pub fn reset(&self, original: Remote<'_>, batch: &mut Batch<'_>) -> Result<()> {
         for pages in &self.nameless {
             pages.write(&original.memory()?)?;
             for hole in pages.holes() {
@@ -140,7 +139,7 @@ impl Memory {
     }
 
     /// Must be called after the calls of [`Memory::restore`].
-    pub fn fill_segments(&self, copy: Remote<'_>) -> io::Result<()> {
+    pub fn fill_segments(&self, copy: Remote<'_>) -> Result<()> {
         self.segments.iter().try_for_each(|pages| pages.write(&copy.memory()?))
     }
 }
@@ -179,7 +178,7 @@ impl Region {
     }
 }
 
-fn parse(smaps: &str) -> io::Result<Vec<Region>> {
+fn parse(smaps: &str) -> Result<Vec<Region>> {
     let mut regions = Vec::<Region>::new();
     for line in smaps.lines() {
         match (line.strip_prefix("VmFlags:"), regions.last_mut()) {
@@ -202,7 +201,7 @@ fn parse(smaps: &str) -> io::Result<Vec<Region>> {
 }
 
 impl Pages {
-    fn save(memory: &File, region: Range<u64>) -> io::Result<Self> {
+    fn save(memory: &File, region: Range<u64>) -> Result<Self> {
         if region.end - region.start > SHARED_MAX {
             return refuse("has more than 2 GiB of shared memory");
         }
@@ -220,8 +219,8 @@ impl Pages {
         Ok(Pages { region, runs })
     }
 
-    fn write(&self, memory: &File) -> io::Result<()> {
-        self.runs.iter().try_for_each(|(address, bytes)| memory.write_all_at(bytes, *address))
+    fn write(&self, memory: &File) -> Result<()> {
+        self.runs.iter().try_for_each(|(address, bytes)| Ok(memory.write_all_at(bytes, *address)?))
     }
 
     fn holes(&self) -> impl Iterator<Item = Range<u64>> {
@@ -242,7 +241,7 @@ pub(super) struct Segment {
 
 impl Segment {
     /// Reads `/proc/sysvipc/shm`.
-    pub fn parse_all(table: &str) -> io::Result<Vec<Self>> {
+    pub fn parse_all(table: &str) -> Result<Vec<Self>> {
         let parse = |(index, line): (usize, &str)| {
             let [key, id, permissions, size, _, _, users, ..] =
                 Vec::from_iter(line.split_whitespace())[..]
@@ -262,4 +261,22 @@ impl Segment {
         let flags = libc::IPC_CREAT as u64 | self.permissions;
         batch.call(Sysno::shmget, &[self.key as u64, self.size, flags]);
     }
+}
+
+#[test]
+fn regions_are_told_apart_by_how_they_are_shared() {
+    let smaps = "1000-3000 r-xp 00000000 fe:00 7  /usr/bin/a b\nVmFlags: rd ex dc\n\
+        3000-4000 rw-s 00001000 00:2f 8  /data/db\n4000-5000 rw-s 00000000 00:01 9  /dev/zero (deleted)\n\
+        5000-6000 rw-s 00000000 00:01 0  /SYSV0052e2c1 (deleted)\n";
+    let regions = parse(smaps).expect("it has nothing to refuse");
+    let kinds = [Sharing::Private, Sharing::File, Sharing::Nameless, Sharing::Segment];
+    assert!(regions.iter().map(|region| region.sharing).eq(kinds));
+    assert!(regions[0].name == "/usr/bin/a b" && regions[0].has("dc") && !regions[1].has("dc"));
+    assert!(parse("1000-2000 rw-s 00000000 00:01 1  /[aio] (deleted)").is_err());
+}
+
+#[test]
+fn holes_are_the_pages_that_were_not_saved() {
+    let pages = Pages { region: 0..50, runs: vec![(0, vec![1; 10]), (30, vec![1; 10])] };
+    assert_eq!(Vec::from_iter(pages.holes()), [10..30, 40..50]);
 }

@@ -19,6 +19,7 @@
 mod content;
 mod descriptors;
 mod epoll;
+pub(crate) mod error;
 mod files;
 mod memory;
 mod objects;
@@ -42,6 +43,8 @@ use crate::scheduler::{Scheduler, Stopped};
 use crate::task::read;
 pub use descriptors::Inherited;
 use descriptors::{Descriptors, Holder};
+pub use error::SnapshotError;
+use error::{Result, about, refuse};
 use files::{Files, Overlay};
 use program::Program;
 
@@ -58,8 +61,6 @@ pub(crate) fn register(scheduler: &Arc<Lock<Scheduler>>) {
 }
 
 /// The programs that this thread drives, and their files. They end with this process.
-///
-/// The message of each error is a sentence for users.
 pub struct Snapshot {
     programs: Vec<Frozen>,
     descriptors: Descriptors,
@@ -94,18 +95,18 @@ impl Snapshot {
     ///
     /// # Errors
     /// They have something that cannot be copied exactly.
-    pub fn take(inherited: &Inherited) -> io::Result<Self> {
-        let halted = driven().into_iter().map(Halted::new).collect::<io::Result<Vec<_>>>()?;
+    pub fn take(inherited: &Inherited) -> Result<Self> {
+        let halted = driven().into_iter().map(Halted::new).collect::<Result<Vec<_>>>()?;
         let Some(store) = halted.first().map(|first| first.root.store.clone()) else {
-            return refuse("no program is running");
+            return about("no program", refuse("is running"));
         };
         assert!(halted.iter().all(|it| Arc::ptr_eq(&it.root.store, &store)), "a run has one store");
         if count_children()? > halted.len() {
-            return refuse("the test has started a process outside the simulation");
+            return about("the test", refuse("has started a process outside the simulation"));
         }
         let holders = Vec::from_iter(halted.iter().flat_map(Halted::holders));
         let descriptors = Descriptors::save(&holders, inherited)?;
-        let programs = halted.iter().map(Halted::freeze).collect::<io::Result<Vec<_>>>()?;
+        let programs = halted.iter().map(Halted::freeze).collect::<Result<Vec<_>>>()?;
         let mut overlays = Vec::new();
         for (index, frozen) in programs.iter().enumerate() {
             overlays.extend(frozen.overlays(index)?);
@@ -122,7 +123,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// The kernel refuses a step. Neither the fork nor the snapshot can be used then.
-    pub fn resume(mut self) -> io::Result<()> {
+    pub fn resume(mut self) -> Result<()> {
         let mut originals = std::mem::take(&mut self.files.originals);
         let opened = about("a descriptor", self.descriptors.open(&mut originals))?;
         for Frozen { name, scheduler, program, .. } in &self.programs {
@@ -143,7 +144,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// It has changed something that the snapshot depends on, which cannot be used again.
-    pub fn repair(&mut self) -> io::Result<()> {
+    pub fn repair(&mut self) -> Result<()> {
         self.programs.iter().try_for_each(|frozen| frozen.root().take_back())?;
         for overlay in self.files.repair()? {
             self.programs[overlay.program].program.refresh(&overlay.point)?;
@@ -155,7 +156,7 @@ impl Snapshot {
 }
 
 impl Halted {
-    fn new(scheduler: Arc<Lock<Scheduler>>) -> io::Result<Self> {
+    fn new(scheduler: Arc<Lock<Scheduler>>) -> Result<Self> {
         let mut locked = scheduler.lock();
         let shared = locked.shared();
         let name = format!("the program on {}", shared.hostname);
@@ -176,7 +177,7 @@ impl Halted {
         leaders.map(move |it| Holder { pid: it.pid, name: &self.name, root: root.clone().into() })
     }
 
-    fn freeze(&self) -> io::Result<Frozen> {
+    fn freeze(&self) -> Result<Frozen> {
         let program = Program::save(&self.threads, self.scheduler.lock().listener());
         self.root.hold();
         Ok(Frozen {
@@ -194,7 +195,7 @@ impl Frozen {
     }
 
     /// `index` is its own.
-    fn overlays(&self, index: usize) -> io::Result<Vec<Overlay>> {
+    fn overlays(&self, index: usize) -> Result<Vec<Overlay>> {
         let mut pinned = BTreeSet::from_iter(self.program.mount_points()?);
         pinned.extend(self.program.private_files().map(|(_, path)| path));
         let root = self.root();
@@ -223,16 +224,4 @@ fn count_children() -> io::Result<usize> {
         Ok(children.split_whitespace().count())
     };
     names("/proc/self/task".as_ref())?.iter().map(count).sum()
-}
-
-/// Returns the error for something that cannot be copied. [`about`] adds the subject of the sentence.
-fn refuse<T>(reason: &str) -> io::Result<T> {
-    Err(io::Error::other(reason))
-}
-
-fn about<T>(subject: &str, result: io::Result<T>) -> io::Result<T> {
-    result.map_err(|error| match error.raw_os_error() {
-        Some(_) => io::Error::other(format!("{subject} cannot be copied: {error}")),
-        None => io::Error::other(format!("{subject} {error}")),
-    })
 }

@@ -14,7 +14,7 @@ use rustix::time::{
 };
 
 use super::epoll::Members;
-use super::refuse;
+use super::error::{Result, refuse};
 use crate::kernel;
 
 /// The major number of `/dev/null`, `/dev/zero` and the like, which have no state.
@@ -50,7 +50,7 @@ pub(super) enum Object {
 impl Object {
     /// Consumes what can be read from it, unless it is a socket or a pipe. `details` is its `fdinfo`, and `root`
     /// the root directory of its process.
-    pub fn save(file: BorrowedFd<'_>, details: &str, root: &Path) -> io::Result<Self> {
+    pub fn save(file: BorrowedFd<'_>, details: &str, root: &Path) -> Result<Self> {
         let link = fs::read_link(path_of(file))?;
         let number = |name, radix| {
             let value = details.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -79,12 +79,12 @@ impl Object {
                 setting: timerfd_gettime(file)?,
                 ticks: number("ticks", 10)?,
             },
-            name => return refuse(&format!("has a descriptor of {name}")),
+            name => return refuse(format!("has a descriptor of {name}")),
         })
     }
 
     /// Completes [`Object::save`] with steps that would wake an `epoll`, so all of those have to be saved before.
-    pub fn probe(&mut self, file: BorrowedFd<'_>) -> io::Result<()> {
+    pub fn probe(&mut self, file: BorrowedFd<'_>) -> Result<()> {
         if let Object::Counter { flags, .. } = self {
             // Linux before 6.5 does not show whether it is a semaphore, which returns 1 for any count.
             let mut value = [0; 8];
@@ -97,7 +97,7 @@ impl Object {
     }
 
     /// Returns `None` for a socket or a pipe. An `epoll` is still empty.
-    pub fn create(&self, flags: OFlags) -> io::Result<Option<OwnedFd>> {
+    pub fn create(&self, flags: OFlags) -> Result<Option<OwnedFd>> {
         Ok(Some(match self {
             Object::Socket | Object::PipeEnd => return Ok(None),
             Object::Named { path, position } => reopen(path, flags, *position)?,
@@ -123,7 +123,7 @@ impl Object {
     }
 }
 
-fn save_file(file: BorrowedFd<'_>, link: &Path, root: &Path, position: u64) -> io::Result<Object> {
+fn save_file(file: BorrowedFd<'_>, link: &Path, root: &Path, position: u64) -> Result<Object> {
     let status = rustix::fs::fstat(file)?;
     let kind = FileType::from_raw_mode(status.st_mode);
     let is_simple = match kind {
@@ -144,7 +144,7 @@ fn save_file(file: BorrowedFd<'_>, link: &Path, root: &Path, position: u64) -> i
     if is_simple && kind == FileType::RegularFile && status.st_nlink == 0 && !can_change_for_good {
         return Ok(Object::Nameless { handle: reopen(&path_of(file), OFlags::PATH, 0)?, position });
     }
-    refuse(&format!("has opened {}, which cannot be opened again", link.display()))
+    refuse(format!("has opened {}, which cannot be opened again", link.display()))
 }
 
 fn reopen(path: &Path, flags: OFlags, position: u64) -> io::Result<OwnedFd> {
@@ -167,7 +167,7 @@ pub(super) struct Pipe {
 
 impl Pipe {
     /// Empties the pipe of any end.
-    pub fn save(end: BorrowedFd<'_>) -> io::Result<Self> {
+    pub fn save(end: BorrowedFd<'_>) -> Result<Self> {
         let mut content = vec![0; rustix::io::ioctl_fionread(end)? as usize];
         File::from(reopen(&path_of(end), OFlags::NONBLOCK, 0)?).read_exact(&mut content)?;
         Ok(Pipe { capacity: rustix::pipe::fcntl_getpipe_size(end)?, content })

@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use syscalls::x86_64::Sysno;
 
 use super::descriptors::{Descriptors, Opened};
+use super::error::{Deadline, Result, refuse};
 use super::memory::{Memory, Saved, Segment};
-use super::refuse;
 use super::remote::{FIRST_DESCRIPTOR, Remote, SCRATCH_SIZE, call_at};
 use super::threads::Thread;
 use crate::identity::{FileId, Originals};
@@ -64,14 +64,14 @@ struct Process {
 
 impl Program {
     /// Turns stopped threads into templates. Their descriptors have to be saved before.
-    pub fn save(threads: &[Stopped], listener: &Listener) -> io::Result<Self> {
+    pub fn save(threads: &[Stopped], listener: &Listener) -> Result<Self> {
         let leaders = Vec::from_iter(threads.iter().filter(|thread| thread.tid == thread.pid));
         let first = leaders[0].pid;
         check_family(threads, &leaders)?;
         let namespaces = [namespace(first, "user")?, namespace(first, "mnt")?];
         let mut saved = Saved::new();
         let save = |leader: &&Stopped| Process::save(leader, threads, listener, &mut saved);
-        let processes = leaders.iter().map(save).collect::<io::Result<Vec<_>>>()?;
+        let processes = leaders.iter().map(save).collect::<Result<Vec<_>>>()?;
         let template = processes[0].template(listener);
         for table in ["/proc/sysvipc/sem", "/proc/sysvipc/msg"] {
             if read_inside(template, table)?.lines().count() > 1 {
@@ -113,11 +113,11 @@ impl Program {
         listener: &Listener,
         descriptors: (&Descriptors, &Opened),
         originals: &mut Originals,
-    ) -> io::Result<BTreeMap<i32, i32>> {
+    ) -> Result<BTreeMap<i32, i32>> {
         for process in &self.processes {
             let template = Tracee(process.pid);
             template.seize()?;
-            template.wait();
+            Deadline::of_step().stop_of(template)?;
         }
         let forks = self.fork_all(listener)?;
         self.processes.iter().for_each(|process| Tracee(process.pid).detach_stopped());
@@ -131,7 +131,7 @@ impl Program {
         Ok(copies)
     }
 
-    fn fork_all(&self, listener: &Listener) -> io::Result<Vec<Tracee>> {
+    fn fork_all(&self, listener: &Listener) -> Result<Vec<Tracee>> {
         let (first, others) = self.processes.split_first().expect("a program has a process");
         let template = first.template(listener);
         let mut batch = template.batch();
@@ -153,12 +153,7 @@ impl Program {
     }
 
     /// `parent` is the copy of the first process, as the templates number it.
-    fn fork_orphan(
-        &self,
-        process: &Process,
-        listener: &Listener,
-        parent: u64,
-    ) -> io::Result<Tracee> {
+    fn fork_orphan(&self, process: &Process, listener: &Listener, parent: u64) -> Result<Tracee> {
         let template = process.template(listener);
         let mut batch = template.batch();
         process.memory.reset(template, &mut batch)?;
@@ -182,7 +177,7 @@ impl Program {
         process: &Process,
         fork: Remote<'_>,
         (descriptors, opened): (&Descriptors, &Opened),
-    ) -> io::Result<Vec<Tracee>> {
+    ) -> Result<Vec<Tracee>> {
         let (leader, others) = process.threads.split_first().expect("a process has a thread");
         let mut batch = fork.batch();
         if leader.number == 1 {
@@ -224,7 +219,7 @@ impl Process {
         all: &[Stopped],
         listener: &Listener,
         saved: &mut Saved,
-    ) -> io::Result<Self> {
+    ) -> Result<Self> {
         let (pid, tracee) = (leader.pid, Tracee(leader.pid));
         let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
@@ -232,7 +227,7 @@ impl Process {
         let scratch = call_at(tracee, leader.registers.rip, Sysno::mmap, arguments)?;
         let remote = Remote { tracee, scratch, listener };
         let own = all.iter().filter(|thread| thread.pid == pid);
-        let threads = own.map(|it| Thread::save(it, remote)).collect::<io::Result<Vec<_>>>()?;
+        let threads = own.map(|it| Thread::save(it, remote)).collect::<Result<Vec<_>>>()?;
         threads[1..].iter().try_for_each(|thread| thread.discard(remote))?;
 
         let directory = fs::read_link(format!("/proc/{pid}/cwd"))?;
@@ -255,7 +250,7 @@ impl Process {
     }
 
     /// Lets go of the files that a run may replace.
-    fn release(&self, listener: &Listener) -> io::Result<()> {
+    fn release(&self, listener: &Listener) -> Result<()> {
         let mut batch = self.template(listener).batch();
         self.memory.release(&mut batch);
         let root = batch.put_path("/");
@@ -269,7 +264,7 @@ impl Process {
 }
 
 /// Checks that all processes are living children of the first thread, and share its container.
-fn check_family(threads: &[Stopped], leaders: &[&Stopped]) -> io::Result<()> {
+fn check_family(threads: &[Stopped], leaders: &[&Stopped]) -> Result<()> {
     let first = leaders[0].pid;
     for Stopped { tid, pid, .. } in threads {
         let children = read(&format!("/proc/{pid}/task/{tid}/children"))?;
@@ -291,7 +286,7 @@ fn check_family(threads: &[Stopped], leaders: &[&Stopped]) -> io::Result<()> {
 }
 
 /// Moves the templates to a new user namespace.
-fn gain_capabilities(processes: &[Process], listener: &Listener) -> io::Result<()> {
+fn gain_capabilities(processes: &[Process], listener: &Listener) -> Result<()> {
     let template = processes[0].template(listener);
     let mut batch = template.batch();
     let calls = [Sysno::geteuid, Sysno::getegid].map(|call| batch.call(call, &[]));
@@ -321,13 +316,13 @@ fn gain_capabilities(processes: &[Process], listener: &Listener) -> io::Result<(
 }
 
 /// Reads a file whose content depends on the reader's namespaces.
-fn read_inside(template: Remote<'_>, path: &str) -> io::Result<String> {
+fn read_inside(template: Remote<'_>, path: &str) -> Result<String> {
     let mut batch = template.batch();
     let buffer = batch.put(&[0; TEXT_MAX]);
     let arguments = [FIRST_DESCRIPTOR, buffer, TEXT_MAX as u64];
     let call = batch.with_file(path.as_ref(), libc::O_RDONLY, Sysno::read, &arguments);
     let results = batch.run()?;
-    String::from_utf8(results.bytes(buffer, results.of(call) as usize)?).map_err(io::Error::other)
+    Ok(String::from_utf8_lossy(&results.bytes(buffer, results.of(call) as usize)?).into_owned())
 }
 
 fn namespace(pid: i32, kind: &str) -> io::Result<OwnedFd> {

@@ -10,10 +10,10 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::time::Duration;
 
 use syscalls::x86_64::Sysno;
 
+use super::error::{Cause, Deadline, PATIENCE, Result, SnapshotError, refuse};
 use crate::calls::Call;
 use crate::kernel::{Listener, Received, Reply, Stop, Tracee};
 
@@ -39,8 +39,6 @@ const LOOP: &[&[u8]] = &[
 ];
 /// The filter sends us this call, which Linux lacks. A thread can get descriptors only while it waits for a reply.
 const RECEIVE: u64 = Call::point as u64;
-/// The real time after which we look for a stop whose signal we have missed.
-const PATIENCE: Duration = Duration::from_millis(5);
 /// The number that a process without descriptors gets for its next one.
 pub(super) const FIRST_DESCRIPTOR: u64 = 0;
 
@@ -152,7 +150,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Executes the calls. The thread is stopped again afterwards, with other registers.
-    pub fn run(mut self) -> io::Result<Results> {
+    pub fn run(mut self) -> Result<Results> {
         self.call(Sysno::pause, &[]);
         let memory = self.start()?;
         let created = self.follow()?;
@@ -171,7 +169,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Executes the calls, and then ends the thread. Returns the threads and processes that it has created.
-    pub fn run_and_exit(mut self) -> io::Result<Vec<Tracee>> {
+    pub fn run_and_exit(mut self) -> Result<Vec<Tracee>> {
         // The filter does not stop a thread that exits with this status.
         self.call(Sysno::exit, &[1]);
         self.start()?;
@@ -179,14 +177,15 @@ impl<'a> Batch<'a> {
     }
 
     /// Waits until the thread has reached its last call or has ended. Returns what it has created.
-    fn follow(&self) -> io::Result<Vec<Tracee>> {
+    fn follow(&self) -> Result<Vec<Tracee>> {
         let mut created = Vec::new();
         loop {
-            match self.next_stop()? {
+            let deadline = Deadline::of_step();
+            match self.next_stop(deadline)? {
                 Stop::Filtered(call) if call.number == Call::pause as i32 => return Ok(created),
                 Stop::Ended(_) => return Ok(created),
                 Stop::Created { tid, .. } => {
-                    Tracee(tid).wait();
+                    deadline.stop_of(Tracee(tid))?;
                     created.push(Tracee(tid));
                 }
                 _ => {}
@@ -195,13 +194,13 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn start(&self) -> io::Result<File> {
+    fn start(&self) -> Result<File> {
         let Remote { tracee, scratch, .. } = self.remote;
         let mut code = LOOP.concat();
         code.resize(CALLS_OFFSET, 0);
         code.extend(self.calls.as_flattened().iter().flat_map(|word| word.to_le_bytes()));
         if code.len().max(self.data.len()) as u64 > DATA_OFFSET {
-            return Err(io::Error::other("has too many mappings or descriptors"));
+            return refuse("has too many mappings or descriptors");
         }
         let memory = self.remote.memory()?;
         memory.write_all_at(&code, scratch)?;
@@ -214,9 +213,10 @@ impl<'a> Batch<'a> {
     }
 
     /// Waits for the thread to stop, and lets the kernel execute the calls that the filter sends us meanwhile.
-    fn next_stop(&self) -> io::Result<Stop> {
+    fn next_stop(&self, deadline: Deadline) -> Result<Stop> {
         let Remote { tracee, listener, .. } = self.remote;
         loop {
+            deadline.check()?;
             match listener.receive(PATIENCE) {
                 Received::Call(call) if call.number as u64 == RECEIVE => {
                     for Gift { file, number, is_closed_by_exec } in &self.gifts {
@@ -260,27 +260,27 @@ impl Results {
 }
 
 /// Executes one call without the temporary memory. `site` is the address of a `syscall` instruction.
-pub(super) fn call_at(tracee: Tracee, site: u64, call: Sysno, words: [u64; 6]) -> io::Result<u64> {
+pub(super) fn call_at(tracee: Tracee, site: u64, call: Sysno, words: [u64; 6]) -> Result<u64> {
     let mut registers = tracee.registers();
     registers.jump_to(site);
     registers.prepare_call(call.id() as u64, words);
     tracee.set_registers(registers);
     let mut has_entered = false;
+    let deadline = Deadline::of_step();
     loop {
         tracee.resume(0, true);
-        match tracee.wait() {
+        match deadline.stop_of(tracee)? {
             Stop::Enters(_) => has_entered = true,
             Stop::Returns(result) if has_entered => return check(call, result),
-            Stop::Ended(_) => return Err(io::Error::other("was killed during a copy")),
             _ => {}
         }
     }
 }
 
-fn check(call: Sysno, result: i64) -> io::Result<u64> {
+fn check(call: Sysno, result: i64) -> Result<u64> {
     if !(-4095..0).contains(&result) {
         return Ok(result as u64);
     }
     let error = io::Error::from_raw_os_error(-result as i32);
-    Err(io::Error::other(format!("cannot be copied, because `{call}` fails: {error}")))
+    Err(SnapshotError::new(Cause::Call(call, error)))
 }

@@ -3,7 +3,6 @@
 //! Whether a write blocks depends on the memory that the kernel has charged for the unread bytes, and a buffer that was
 //! read in part counts in full. So a copy gets as much padding in front of its bytes as makes the charge equal.
 
-use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -12,7 +11,7 @@ use rustix::net::{
     self, AddressFamily, RecvFlags, SendFlags, Shutdown, SocketFlags, SocketType, sockopt,
 };
 
-use super::refuse;
+use super::error::{Result, refuse};
 use crate::kernel::unread_by_peer;
 
 /// More than one buffer of the kernel or one message can hold.
@@ -42,9 +41,9 @@ struct End {
 }
 
 /// Empties the sockets and shuts them down.
-pub(super) fn save(sockets: &[BorrowedFd<'_>]) -> io::Result<Vec<Pair>> {
+pub(super) fn save(sockets: &[BorrowedFd<'_>]) -> Result<Vec<Pair>> {
     let describe = |(index, socket): (usize, &BorrowedFd<'_>)| End::describe(index, *socket);
-    let mut ends = sockets.iter().enumerate().map(describe).collect::<io::Result<Vec<_>>>()?;
+    let mut ends = sockets.iter().enumerate().map(describe).collect::<Result<Vec<_>>>()?;
     ends.iter_mut().try_for_each(|end| end.drain(sockets[end.index]))?;
     let mut pairs = Vec::new();
     while let Some(end) = ends.pop() {
@@ -68,7 +67,7 @@ pub(super) fn save(sockets: &[BorrowedFd<'_>]) -> io::Result<Vec<Pair>> {
 }
 
 impl End {
-    fn describe(index: usize, socket: BorrowedFd<'_>) -> io::Result<Self> {
+    fn describe(index: usize, socket: BorrowedFd<'_>) -> Result<Self> {
         let is_unnamed =
             |address: net::SocketAddrAny| address.addr_len() as usize == size_of::<AddressFamily>();
         let is_pair = sockopt::socket_domain(socket)? == AddressFamily::UNIX
@@ -96,7 +95,7 @@ impl End {
         self.events.contains(PollFlags::HUP)
     }
 
-    fn drain(&mut self, socket: BorrowedFd<'_>) -> io::Result<()> {
+    fn drain(&mut self, socket: BorrowedFd<'_>) -> Result<()> {
         let mut buffer = vec![0; MESSAGE_MAX];
         loop {
             match net::recv(socket, &mut buffer[..], RecvFlags::DONTWAIT) {
@@ -109,7 +108,7 @@ impl End {
         }
     }
 
-    fn fill(&self, own: &OwnedFd, peer: &OwnedFd) -> io::Result<()> {
+    fn fill(&self, own: &OwnedFd, peer: &OwnedFd) -> Result<()> {
         for (index, message) in self.queue.iter().enumerate() {
             let padding = vec![0; if index == 0 { self.padding } else { 0 }];
             let bytes = [&padding[..], message].concat();
@@ -126,7 +125,7 @@ impl End {
 
 impl Pair {
     /// Returns new sockets, each with its position among those that were saved.
-    pub fn create(&self) -> io::Result<Vec<(usize, OwnedFd)>> {
+    pub fn create(&self) -> Result<Vec<(usize, OwnedFd)>> {
         let sockets = self.create_empty()?;
         for (side, end) in self.ends.iter().enumerate() {
             let [own, peer] = [&sockets[side], &sockets[1 - side]];
@@ -144,7 +143,7 @@ impl Pair {
         Ok(self.ends.iter().map(|end| end.index).zip(sockets).collect())
     }
 
-    fn create_empty(&self) -> io::Result<[OwnedFd; 2]> {
+    fn create_empty(&self) -> Result<[OwnedFd; 2]> {
         let sockets = net::socketpair(AddressFamily::UNIX, self.kind, SocketFlags::CLOEXEC, None)?;
         let sockets = <[OwnedFd; 2]>::from(sockets);
         for (End { buffer_sizes: [send, receive], .. }, socket) in self.ends.iter().zip(&sockets) {
@@ -156,7 +155,7 @@ impl Pair {
     }
 
     /// Finds writes for one end that cost its peer as much as the original ones.
-    fn match_charge(&mut self, reader: usize) -> io::Result<()> {
+    fn match_charge(&mut self, reader: usize) -> Result<()> {
         if self.kind != SocketType::STREAM {
             return Ok(());
         }

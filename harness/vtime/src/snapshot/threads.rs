@@ -1,9 +1,8 @@
 //! What the kernel keeps for each thread.
 
-use std::io;
-
 use syscalls::x86_64::Sysno;
 
+use super::error::Result;
 use super::remote::Remote;
 use crate::kernel::{Registers, Tracee};
 use crate::scheduler::Stopped;
@@ -34,7 +33,7 @@ pub(super) struct Thread {
 
 impl Thread {
     /// Also blocks all of its signals.
-    pub fn save(stopped: &Stopped, process: Remote<'_>) -> io::Result<Self> {
+    pub fn save(stopped: &Stopped, process: Remote<'_>) -> Result<Self> {
         let tracee = Tracee(stopped.tid);
         let blocked_signals = tracee.change_mask(|_| u64::MAX);
         let mut batch = process.beside(tracee).batch();
@@ -62,7 +61,7 @@ impl Thread {
     }
 
     /// Ends the original, without the writes to memory that announce the end of a thread.
-    pub fn discard(&self, process: Remote<'_>) -> io::Result<()> {
+    pub fn discard(&self, process: Remote<'_>) -> Result<()> {
         let mut batch = process.beside(Tracee(self.tid)).batch();
         batch.call(Sysno::set_tid_address, &[0]);
         batch.call(Sysno::set_robust_list, &[0, self.robust_list[1]]);
@@ -70,7 +69,7 @@ impl Thread {
     }
 
     /// Gives a copy all but the registers, and takes its capabilities.
-    pub fn restore(&self, copy: Remote<'_>, is_first: bool) -> io::Result<()> {
+    pub fn restore(&self, copy: Remote<'_>, is_first: bool) -> Result<()> {
         let mut batch = copy.batch();
         batch.call(Sysno::set_robust_list, &self.robust_list);
         batch.call(Sysno::set_tid_address, &[self.tid_address]);
@@ -91,9 +90,9 @@ impl Thread {
     }
 
     /// Puts a copy where the original was stopped.
-    pub fn restore_registers(&self, copy: Tracee) -> io::Result<()> {
+    pub fn restore_registers(&self, copy: Tracee) -> Result<()> {
         copy.set_registers(self.registers);
         copy.change_mask(|_| self.blocked_signals);
-        copy.set_extended_registers(&self.extended_registers)
+        Ok(copy.set_extended_registers(&self.extended_registers)?)
     }
 }

@@ -29,6 +29,7 @@ fn is_alone() -> bool {
     let output = command
         .args([&name, "--include-ignored", "--exact", "--test-threads=1"])
         .env(IS_ALONE, "yes")
+        .env("ANATOMY_JOBS", "1")
         .output();
     let text = String::from_utf8(output.expect("this program starts again").stdout).expect("text");
     assert!(text.contains("1 passed"), "{text}");
@@ -61,6 +62,27 @@ fn runs_of(test: OperatorTest) -> [usize; 2] {
 fn findings_come_from_forks() {
     if is_alone() {
         assert_eq!(runs_of(careless()), [6, 0]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn variable_limits_the_parallel_runs() {
+    static ACTIVE: AtomicUsize = AtomicUsize::new(0);
+    struct Active;
+    impl Drop for Active {
+        fn drop(&mut self) {
+            ACTIVE.fetch_sub(1, Relaxed);
+        }
+    }
+    if is_alone() {
+        let test = careless().keep_going().workload(async |_| {
+            RUNS.fetch_max(ACTIVE.fetch_add(1, Relaxed) + 1, Relaxed);
+            let _active = Active;
+            tokio::time::sleep(Duration::from_secs(20)).await;
+        });
+        assert!(test.findings().coverage.is_some_and(|it| it.summary.single > 2));
+        assert_eq!(RUNS.load(Relaxed), 1);
     }
 }
 

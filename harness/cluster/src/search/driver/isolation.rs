@@ -41,8 +41,6 @@ const OUTPUT: &str = "worker.log";
 /// The test's setup can block in the worker, for example on a file lock that the test process holds.
 const SETUP_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The test harness's main thread, and the test's.
-const CLEAN_THREADS: usize = 2;
 
 thread_local! {
     /// The outcomes of this test's searches so far. Each test has its own thread.
@@ -252,7 +250,7 @@ fn work(directory: &Path, identity: &str, search: impl FnOnce() -> Outcome) -> O
     File::create(directory.join(STARTED)).expect("cannot write to the search's directory");
     let response: Response = if request.identity != identity {
         Err("the test reached a different search when it was started again".to_owned())
-    } else if !fork::has_at_most_threads(CLEAN_THREADS) {
+    } else if fork::Quiet::with_waiter().is_err() {
         Err("the test has started threads before it".to_owned())
     } else {
         PARENT.get_or_init(|| directory.to_owned());

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `plan` | turns recorded points into schedules, most promising first |
 //! | `stages`, `shrink` | the search itself, and the schedule that it reports |
-//! | `budget` | the runs that are left, and those of one shard |
+//! | `shares`, `budget` | the runs of each stage; those that are left, and those of one shard |
 //! | `summary`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
 //! | `pool`, `process` | those processes, and which of them start from a snapshot |
@@ -16,6 +16,7 @@ mod pool;
 mod process;
 mod progress;
 pub(crate) mod replay;
+mod shares;
 mod shrink;
 mod stages;
 pub(crate) mod summary;

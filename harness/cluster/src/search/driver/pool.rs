@@ -263,7 +263,7 @@ impl Job {
             Ok(Ok(())) => Ok(self.origin.insert(origin).process.take_result()?),
             Ok(Err(reason)) => Err(reason),
             Err(_) => match origin.process.finish(false)? {
-                trial if trial.has_crashed => Ok(trial),
+                trial if trial.has_crashed() => Ok(trial),
                 _ => Err("the process of the snapshot has ended early".to_owned()),
             },
         })
@@ -285,14 +285,14 @@ impl Origin {
 
 /// `subject` names their schedule.
 fn compare(warm: &Trial, cold: &Trial, subject: &str) -> Option<Obstacle> {
-    if warm.has_crashed {
-        let failure = warm.failure.as_deref().unwrap_or_default();
+    if warm.has_crashed() {
+        let failure = warm.failure().unwrap_or_default();
         let reason = format!("only a warm run of {subject} has crashed: {failure}");
-        return (!cold.has_crashed).then_some(Obstacle { reason, taints_results: false });
+        return (!cold.has_crashed()).then_some(Obstacle { reason, taints_results: false });
     }
     let is_equal = warm.digest == cold.digest
         && warm.notes == cold.notes
-        && warm.gap == cold.gap
+        && warm.gap() == cold.gap()
         && warm.symptom() == cold.symptom();
     let reason = format!("a warm run of {subject} differs from the cold one");
     (!is_equal).then_some(Obstacle { reason, taints_results: true })

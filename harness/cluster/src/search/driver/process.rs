@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
-use harness_sim::fork::RunProcess;
+use harness_sim::fork::{Quiet, RunProcess};
 
 use super::trial::Trial;
 use crate::state::journal;
@@ -31,7 +31,7 @@ impl Process {
             ["json", "log", "journal"].map(|extension| stem.with_extension(extension));
         [&result, &output, &journal].into_iter().try_for_each(|stale| remove(stale))?;
         let log = File::options().append(true).create_new(true).open(&output)?;
-        let process = RunProcess::start(&log, || {
+        let process = RunProcess::start(Quiet::with_waiter()?, &log, || {
             if has_report {
                 journal::keep_journal(&journal);
             }

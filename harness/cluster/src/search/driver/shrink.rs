@@ -48,7 +48,7 @@ pub(super) fn shrink(
         best.drop_unused_faults();
     }
     best = shrinker.shrink_faults(best);
-    if !best.trial.has_crashed {
+    if !best.trial.has_crashed() {
         let mut shrunk = std::mem::take(&mut best.schedule.inputs.shrunk);
         for Drawn { name, checksum } in best.trial.trace.observed.inputs.clone() {
             let own =

@@ -12,9 +12,10 @@ use super::budget::{Budget, Split, share};
 use super::plan::inputs::{self, Baseline};
 use super::plan::singles::Singles;
 use super::plan::{Passed, Plan, combinations, random, timeouts};
+use super::shares::{ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
-use super::trial::{Deadline, Executor, Trial};
+use super::trial::{Deadline, Executor, Fingerprint, Symptom, Trial, Verdict};
 use crate::model::config::Detail;
 use crate::model::observed::never_met;
 use crate::model::outcome::{inconclusive, not_deterministic};
@@ -22,25 +23,6 @@ use crate::model::schedule::Schedule;
 use crate::runner::settings::{Shard, WarmStarts};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::trace::Trace;
-
-/// Each stage's share of the budget that the earlier ones have left, in percent. The rest is random.
-const INPUTS_SHARE: usize = 15;
-const VARIATIONS_SHARE: usize = 2;
-const FIRST_MESSAGES_SHARE: usize = 25;
-const SINGLES_SHARE: usize = 50;
-/// The part of those singles that runs before the faults of messages, because many bugs need only one of the first.
-const LEADING_SINGLES_SHARE: usize = 10;
-const LATER_MESSAGES_SHARE: usize = 8;
-const TIMEOUTS_SHARE: usize = 7;
-const PAIRS_SHARE: usize = 55;
-const TRIPLES_SHARE: usize = 20;
-const FURTHER_SINGLES_SHARE: usize = 70;
-/// The share of variations if no fault is possible.
-const ONLY_VARIATIONS_SHARE: usize = 20;
-/// The faults of one input get at least this many runs, if the budget has them.
-const RUNS_PER_BASELINE: usize = 80;
-/// Fewer runs than this all go to faults.
-const TINY_BUDGET: usize = 5;
 
 const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
                                 before the target does its work, and allow at least 2 runs";
@@ -76,7 +58,7 @@ pub(super) struct Outcome {
     /// What the reported or pinned runs have printed.
     pub output: String,
     /// Identifies the first run, unless it has crashed.
-    pub fingerprint: Option<String>,
+    pub fingerprint: Option<Fingerprint>,
 }
 
 struct Searcher<'a> {
@@ -88,10 +70,10 @@ struct Searcher<'a> {
     inputs: BTreeSet<Vec<u32>>,
     deadline: Deadline,
     /// The symptom of each failure so far, and the kinds of its minimal schedule.
-    known: Vec<(String, BTreeSet<String>)>,
+    known: Vec<(Symptom, BTreeSet<String>)>,
     has_injected: bool,
     /// The first inconclusive run. It is reported only if no run fails.
-    inconclusive: Option<Failing>,
+    inconclusive: Option<(String, Failing)>,
 }
 
 pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
@@ -138,7 +120,7 @@ impl Searcher<'_> {
         let schedule = self.task.first_schedule();
         let trial = self.executor.run_before(self.deadline, schedule, detail);
         let failure = trial.is_none().then(|| inconclusive(OUT_OF_TIME));
-        self.report(Kind::Unusable, schedule, Trial { failure, ..Trial::default() })?;
+        self.report(Kind::Unusable, schedule, failure, &Trial::default())?;
         Continue(trial.expect("its absence has ended the search"))
     }
 
@@ -147,9 +129,10 @@ impl Searcher<'_> {
         let schedule = self.task.first_schedule();
         let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT })?;
         self.outcome.output = std::mem::take(&mut trial.output);
-        trial.failure = trial.failure.or(trial.trace.missing_item(schedule)).or(trial.gap.clone());
-        trial.failure = trial.failure.or(self.outcome.summary.tally.no_success_in(schedule));
-        self.report(Kind::Pinned, schedule, trial)
+        let failure = trial.failure().map(str::to_owned).or(trial.trace.missing_item(schedule));
+        let failure = failure.or(trial.gap().map(str::to_owned));
+        let failure = failure.or(self.outcome.summary.tally.no_success_in(schedule));
+        self.report(Kind::Pinned, schedule, failure, &trial)
     }
 
     fn explore(&mut self) -> ControlFlow<()> {
@@ -157,10 +140,10 @@ impl Searcher<'_> {
         self.outcome.summary.shard = self.task.shard;
         let first = self.run_first(Detail { has_points: true, ..Detail::REPORT })?;
         let has_inputs = !first.trace.observed.inputs.is_empty();
-        if first.failure.is_some() && has_inputs {
+        if first.failure().is_some() && has_inputs {
             self.investigate(Failing { schedule: base.clone(), trial: first.clone() })?;
         } else {
-            self.report(Kind::Baseline, base, first.clone())?;
+            self.report(Kind::Baseline, base, first.failure().map(str::to_owned), &first)?;
             let again = self.run_in_time(Detail::RESULT)?;
             self.check_repeats(base, &first, &again)?;
             self.executor.set_baseline(base, &again);
@@ -179,8 +162,8 @@ impl Searcher<'_> {
         if !self.outcome.findings.is_empty() {
             return Continue(());
         }
-        if let Some(Failing { schedule, trial }) = self.inconclusive.take() {
-            return self.report(Kind::Unusable, &schedule, trial);
+        if let Some((gap, Failing { schedule, trial })) = self.inconclusive.take() {
+            return self.report(Kind::Unusable, &schedule, Some(gap), &trial);
         }
         let summary = &self.outcome.summary;
         // The faults that have an effect can all belong to other shards.
@@ -194,16 +177,18 @@ impl Searcher<'_> {
         });
         let unmet = summary.tally.unmet().filter(|_| self.task.shard.is_none()).map(never_met);
         let failure = summary.tally.no_success().or(harmless).or(unmet);
-        self.report(Kind::Unusable, base, Trial { failure, ..first })
+        self.report(Kind::Unusable, base, failure, &first)
     }
 
     /// Tries other inputs, and returns the runs that should get faults.
     fn choose_inputs(&mut self, first: &Trial) -> ControlFlow<(), Vec<Baseline>> {
         let schedule = inputs::with_seed(&self.task.baseline, self.task.seed);
         let first =
-            first.failure.is_none().then(|| Baseline { schedule, trace: first.trace.clone() });
+            first.failure().is_none().then(|| Baseline { schedule, trace: first.trace.clone() });
         let mut runs = Vec::from_iter(first);
-        runs.extend(self.run_inputs(self.share_without_faults(INPUTS_SHARE), Split::Repeated)?);
+        runs.extend(
+            self.run_inputs(self.share_without_faults(Stage::Inputs.percent()), Split::Repeated)?,
+        );
         if runs.iter().any(|run| !run.trace.points.is_empty()) {
             runs.retain(|run| !run.trace.points.is_empty());
         }
@@ -237,7 +222,7 @@ impl Searcher<'_> {
         summary.untried = baselines.iter().flat_map(|it| it.trace.offered.clone()).collect();
 
         let has_points = !first.trace.points.is_empty();
-        let share = if has_points { VARIATIONS_SHARE } else { ONLY_VARIATIONS_SHARE };
+        let share = if has_points { Stage::Variations.percent() } else { ONLY_VARIATIONS };
         let count = self.share_without_faults(share);
         let variations = random::variations(&first.schedule, self.task.seed, count);
         self.outcome.summary.variations = self.run_in_turns(variations)?;
@@ -262,38 +247,63 @@ impl Searcher<'_> {
         let durations = self.task.durations;
         let mut unplanned = Singles::new(base, trace, durations);
         self.outcome.summary.singles.candidates += trace.counts.faults;
-        // These three are planned before any of them runs, so that all shards agree on them.
+        // These are planned before any of them runs, so that all shards agree on them.
         let mut spare = self.budget.left();
-        let messages = unplanned.first_messages(spare * FIRST_MESSAGES_SHARE / 100);
+        let mut messages = unplanned.first_messages(spare * Stage::FirstMessages.percent() / 100);
         spare -= messages.schedules.len();
-        let mut first = unplanned.first(share(spare, SINGLES_SHARE));
+        let mut first = unplanned.first(share(spare, Stage::Singles.percent()));
         spare -= first.schedules.len();
-        let later_messages = unplanned.later_messages(share(spare, LATER_MESSAGES_SHARE));
-        spare -= later_messages.schedules.len();
+        let mut later = unplanned.later_messages(share(spare, Stage::LaterMessages.percent()));
+        spare -= later.schedules.len();
 
-        let leading = first.take(share(first.schedules.len(), LEADING_SINGLES_SHARE));
-        let mut singles = self.run_singles(leading, Split::InTurns)?;
-        let passed = self.run_singles(messages, Split::InTurns)?;
-        self.vary_durations(&passed, spare)?;
-        singles.extend(self.run_singles(first, Split::InTurns)?);
-        self.run_singles(later_messages, Split::InTurns)?;
-        self.vary_durations(&singles, self.budget.left())?;
-
-        let plan = combinations::pairs(trace, &singles, durations, self.budget.share(PAIRS_SHARE));
-        let (pairs, coverage) = self.run_plan(plan, Split::OwnPart, Detail::POINTS)?;
-        self.outcome.summary.pairs += coverage;
-        let limit = self.budget.share(TRIPLES_SHARE);
-        let plan = combinations::triples(trace, &singles, &pairs, durations, limit);
-        let (_, coverage) = self.run_plan(plan, Split::OwnExtra, Detail::RESULT)?;
-        self.outcome.summary.triples += coverage;
-        let plan = unplanned.further(self.budget.share(FURTHER_SINGLES_SHARE));
-        self.outcome.summary.singles.tried += self.run_in_turns(plan.schedules)?;
-
-        let seeds =
-            (1..=self.budget.left() as u64).map(|offset| self.task.seed.wrapping_add(offset));
-        let schedules = seeds.map(|seed| random::schedule(base, trace, durations, seed)).collect();
-        self.outcome.summary.random += self.run_in_turns(schedules)?;
+        let mut at_messages = Vec::new();
+        let mut singles = Vec::new();
+        let mut pairs = Vec::new();
+        for stage in Stage::all() {
+            let limit = self.budget.share(stage.percent());
+            match stage {
+                // They are shared by all baselines, and have run.
+                Stage::Inputs | Stage::Variations => {}
+                Stage::LeadingSingles => {
+                    let leading = first.take(share(first.schedules.len(), stage.percent()));
+                    singles = self.run_singles(leading, Split::InTurns)?;
+                }
+                Stage::FirstMessages => at_messages = self.run_all(&mut messages)?,
+                Stage::MessageTimeouts => {
+                    self.vary_durations(&at_messages, share(spare, stage.percent()))?;
+                }
+                Stage::Singles => singles.extend(self.run_all(&mut first)?),
+                Stage::LaterMessages => _ = self.run_all(&mut later)?,
+                Stage::SingleTimeouts => self.vary_durations(&singles, limit)?,
+                Stage::Pairs => {
+                    let plan = combinations::pairs(trace, &singles, durations, limit);
+                    let (passed, coverage) = self.run_plan(plan, Split::OwnPart, Detail::POINTS)?;
+                    self.outcome.summary.pairs += coverage;
+                    pairs = passed;
+                }
+                Stage::Triples => {
+                    let plan = combinations::triples(trace, &singles, &pairs, durations, limit);
+                    let (_, coverage) = self.run_plan(plan, Split::OwnExtra, Detail::RESULT)?;
+                    self.outcome.summary.triples += coverage;
+                }
+                Stage::FurtherSingles => {
+                    let plan = unplanned.further(limit);
+                    self.outcome.summary.singles.tried += self.run_in_turns(plan.schedules)?;
+                }
+                Stage::Random => {
+                    let seeds =
+                        (1..=limit as u64).map(|offset| self.task.seed.wrapping_add(offset));
+                    let draw = |seed| random::schedule(base, trace, durations, seed);
+                    self.outcome.summary.random += self.run_in_turns(seeds.map(draw).collect())?;
+                }
+            }
+        }
         Continue(())
+    }
+
+    /// Runs what is left of a plan that all shards share.
+    fn run_all(&mut self, plan: &mut Plan) -> ControlFlow<(), Vec<Passed>> {
+        self.run_singles(plan.take(plan.schedules.len()), Split::InTurns)
     }
 
     /// Returns the number of runs.
@@ -308,9 +318,8 @@ impl Searcher<'_> {
         Continue(passed)
     }
 
-    /// `available` is the number of runs that no stage has planned.
-    fn vary_durations(&mut self, singles: &[Passed], available: usize) -> ControlFlow<()> {
-        let limit = self.budget.limit_of_own(share(available, TIMEOUTS_SHARE));
+    fn vary_durations(&mut self, singles: &[Passed], limit: usize) -> ControlFlow<()> {
+        let limit = self.budget.limit_of_own(limit);
         let plan = timeouts::between(singles, self.task.durations, limit);
         self.outcome.summary.singles.candidates += plan.candidates;
         self.run_singles(plan, Split::OwnAll).map_continue(drop)
@@ -353,7 +362,7 @@ impl Searcher<'_> {
                     self.investigate(Failing { schedule: schedule.clone(), trial })?;
                     traces.push(None);
                 } else {
-                    traces.push(trial.failure.is_none().then_some(trial.trace));
+                    traces.push(trial.failure().is_none().then_some(trial.trace));
                 }
             }
         }
@@ -399,13 +408,13 @@ impl Searcher<'_> {
         }
         self.check_repeats(&schedule, &minimal.trial, &again)?;
         self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
-        if let Some(failure) = again.failure.as_ref().filter(|_| task.keeps_going) {
+        if let Some(failure) = again.failure().filter(|_| task.keeps_going) {
             let (message, pin) = (failure.lines().next().unwrap_or_default(), schedule.one_line());
             (executor.show_finding)(format!(
                 "found in run {run}: {message}\n  pin with: .schedule({pin:?})"
             ));
         }
-        let end = self.report(kind, &schedule, again);
+        let end = self.report(kind, &schedule, again.failure().map(str::to_owned), &again);
         if task.keeps_going { Continue(()) } else { end }
     }
 
@@ -418,27 +427,37 @@ impl Searcher<'_> {
         let shares_memory = self.executor.shares_memory();
         let failure =
             first.difference(again).map(|difference| not_deterministic(&difference, shares_memory));
-        self.report(Kind::Unusable, schedule, Trial { failure, ..first.clone() })
+        self.report(Kind::Unusable, schedule, failure, first)
     }
 
-    /// Ends the search if the trial has failed.
-    fn report(&mut self, kind: Kind, schedule: &Schedule, trial: Trial) -> ControlFlow<()> {
-        let Some(message) = trial.failure else { return Continue(()) };
+    /// Ends the search if there is a failure. `trial` supplies its timeline.
+    fn report(
+        &mut self,
+        kind: Kind,
+        schedule: &Schedule,
+        failure: Option<String>,
+        trial: &Trial,
+    ) -> ControlFlow<()> {
+        let Some(message) = failure else { return Continue(()) };
         self.outcome.output += &trial.output;
         self.outcome.findings.push(Finding {
             kind,
             schedule: schedule.clone(),
             message,
-            timeline: trial.timeline,
+            timeline: trial.timeline.clone(),
         });
         Break(())
     }
 
     fn count(&mut self, schedule: &Schedule, trial: &Trial) {
-        let gap = trial.gap.clone().or(trial.is_stuck.then(|| inconclusive(STUCK)));
-        if gap.is_some() && self.inconclusive.is_none() {
-            let trial = Trial { failure: gap, ..trial.clone() };
-            self.inconclusive = Some(Failing { schedule: schedule.clone(), trial });
+        let gap = match &trial.verdict {
+            Verdict::Inconclusive(gap) => Some(gap.clone()),
+            Verdict::Stuck(_) => Some(inconclusive(STUCK)),
+            Verdict::Passed | Verdict::Failed(_) | Verdict::Crashed(_) => None,
+        };
+        if let Some(gap) = gap.filter(|_| self.inconclusive.is_none()) {
+            let run = Failing { schedule: schedule.clone(), trial: trial.clone() };
+            self.inconclusive = Some((gap, run));
         }
         let Outcome { summary, warnings, .. } = &mut self.outcome;
         summary.runs += 1;

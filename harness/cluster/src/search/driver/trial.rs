@@ -1,5 +1,6 @@
 //! Executes the runs of a search, in forked processes or on threads.
 
+use std::collections::BTreeSet;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
@@ -8,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::pool::{Obstacle, Pool};
 use crate::model::config::Detail;
-use crate::model::outcome::different_notes;
+use crate::model::outcome::{Reason, different_notes};
 use crate::model::schedule::Schedule;
 use crate::runner::stall::INCONCLUSIVE;
 use crate::runner::threads::run_until_failure;
-use crate::search::shared::trace::{Execution, Trace};
+use crate::search::shared::trace::{Allowance, Execution, Trace};
 use crate::state::journal;
 
 pub(crate) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
@@ -36,23 +37,48 @@ impl Deadline {
     }
 }
 
+/// How a run has ended.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    #[default]
+    Passed,
+    /// It has passed, but that means nothing.
+    Inconclusive(String),
+    Failed(Reason),
+    /// Its process has ended early, which loses the trace.
+    Crashed(Reason),
+    /// The same, because it got stuck in a way that a real system would not. That is neither a pass nor a failure.
+    Stuck(Reason),
+}
+
+/// What tells a failure from others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Symptom {
+    /// The first words of its message, without what varies between runs.
+    words: String,
+    location: Option<String>,
+}
+
+/// Identifies the case that a run has tested.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Fingerprint {
+    failure: Option<String>,
+    notes: String,
+    digest: String,
+    allowances: BTreeSet<Allowance>,
+}
+
 /// The result of one run.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Trial {
-    pub failure: Option<String>,
+    pub verdict: Verdict,
     pub notes: String,
     pub digest: String,
     pub timeline: String,
     pub warnings: Vec<String>,
-    /// Why a pass means nothing.
-    pub gap: Option<String>,
     pub trace: Trace,
     /// What a forked run has printed.
     pub output: String,
-    /// Whether its process ended early, which loses the trace.
-    pub has_crashed: bool,
-    /// Whether it got stuck in a way that a real system would not. That is neither a pass nor a failure.
-    pub is_stuck: bool,
     /// Whether it has started from a snapshot.
     pub is_warm: bool,
 }
@@ -65,12 +91,14 @@ impl Trial {
             eprintln!("{line}");
         }
         Trial {
-            failure: result.err(),
+            verdict: match result {
+                Ok(_) => transcript.gap.clone().map_or(Verdict::Passed, Verdict::Inconclusive),
+                Err(reason) => Verdict::Failed(reason),
+            },
             notes: transcript.snapshot.clone(),
             digest: digest.to_string(),
             timeline: transcript.timeline.clone(),
             warnings: transcript.warnings.clone(),
-            gap: transcript.gap.clone(),
             trace,
             ..Trial::default()
         }
@@ -80,33 +108,58 @@ impl Trial {
     pub(super) fn crashed(status: ExitStatus, output: &str, lines: &str) -> Self {
         let reason = output.lines().rfind(|line| !line.trim().is_empty());
         let reason = reason.map_or_default(|line| format!(", after printing: {line}"));
-        Trial {
-            failure: Some(format!("the run's process ended early ({status}){reason}")),
-            timeline: journal::of_crashed_run(lines),
-            has_crashed: true,
-            is_stuck: status.code() == Some(INCONCLUSIVE),
-            ..Trial::default()
-        }
+        let reason = Reason::from(format!("the run's process ended early ({status}){reason}"));
+        let verdict = match status.code() {
+            Some(INCONCLUSIVE) => Verdict::Stuck(reason),
+            _ => Verdict::Crashed(reason),
+        };
+        Trial { verdict, timeline: journal::of_crashed_run(lines), ..Trial::default() }
     }
 
     pub fn has_passed(&self) -> bool {
-        self.failure.is_none() && self.gap.is_none()
+        matches!(self.verdict, Verdict::Passed)
     }
 
-    /// Returns what tells its failure from others, or `None` if it has not failed.
-    pub fn symptom(&self) -> Option<String> {
-        self.failure.as_deref().filter(|_| !self.is_stuck).map(without_values)
+    pub fn has_crashed(&self) -> bool {
+        matches!(self.verdict, Verdict::Crashed(_) | Verdict::Stuck(_))
     }
 
-    /// Identifies the case that a run has tested, unless it has crashed.
-    pub fn fingerprint(&self) -> Option<String> {
-        let Trial { failure, notes, digest, trace, .. } = self;
-        (!self.has_crashed).then(|| format!("{failure:?} {notes} {digest} {:?}", trace.allowances))
+    /// Returns the message of a run that has not reached the end of its test.
+    pub fn failure(&self) -> Option<&str> {
+        match &self.verdict {
+            Verdict::Passed | Verdict::Inconclusive(_) => None,
+            Verdict::Failed(reason) | Verdict::Crashed(reason) | Verdict::Stuck(reason) => {
+                Some(&reason.message)
+            }
+        }
+    }
+
+    /// Returns why its pass means nothing.
+    pub fn gap(&self) -> Option<&str> {
+        if let Verdict::Inconclusive(gap) = &self.verdict { Some(gap) } else { None }
+    }
+
+    /// Returns `None` if it has not failed.
+    pub fn symptom(&self) -> Option<Symptom> {
+        match &self.verdict {
+            Verdict::Failed(reason) | Verdict::Crashed(reason) => Some(Symptom::of(reason)),
+            Verdict::Passed | Verdict::Inconclusive(_) | Verdict::Stuck(_) => None,
+        }
+    }
+
+    /// Returns `None` if it has crashed.
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        (!self.has_crashed()).then(|| Fingerprint {
+            failure: self.failure().map(str::to_owned),
+            notes: self.notes.clone(),
+            digest: self.digest.clone(),
+            allowances: self.trace.allowances.clone(),
+        })
     }
 
     /// Says how a second run of the same schedule differs.
     pub fn difference(&self, again: &Trial) -> Option<String> {
-        match (&self.failure, &again.failure) {
+        match (self.failure(), again.failure()) {
             (Some(_), Some(_)) => None,
             (Some(failure), None) => Some(format!("no failure, unlike the first ({failure})")),
             (None, Some(failure)) => Some(format!("a failure ({failure})")),
@@ -185,28 +238,31 @@ impl Executor<'_> {
     }
 }
 
-/// Returns the words and the source location of a failure message, without what varies between runs.
-fn without_values(message: &str) -> String {
-    let mut ends = message.lines().filter_map(|line| Some(line.rsplit_once(" (")?.1));
-    let location = ends.find(|end| end.contains(".rs:")).unwrap_or_default();
-    let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
-    let is_value =
-        |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
-    let words = sentence.split_whitespace().filter(|word| !is_value(word));
-    String::from_iter(words.chain([location]))
+impl Symptom {
+    fn of(Reason { message, location }: &Reason) -> Self {
+        let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
+        let is_value =
+            |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
+        let words = sentence.split_whitespace().filter(|word| !is_value(word)).collect();
+        Symptom { words, location: location.clone() }
+    }
 }
 
 #[test]
 fn failures_differ_by_words_and_location_but_not_by_values() {
+    let at = |message: &str, location: &str| {
+        Symptom::of(&Reason { message: message.to_owned(), location: Some(location.to_owned()) })
+    };
     for (first, second, is_same) in [
-        ("late by 45.1s (a.rs:1:2)", "late by 500ms (a.rs:1:2)", true),
-        ("db-1 lost 9f3a-b (a.rs:1:2)", "db-2 lost c4de-f (a.rs:1:2)", true),
-        ("lost [\"a\"] (a.rs:1:2)", "lost [] (a.rs:1:2)", true),
+        ("late by 45.1s", "late by 500ms", true),
+        ("db-1 lost 9f3a-b", "db-2 lost c4de-f", true),
+        ("lost [\"a\"]", "lost []", true),
         ("no key \"tea\"", "no key \"milk\"", true),
-        ("differ\n left: A\n right: B (a.rs:1:2)", "differ\n left: A\n right: C (a.rs:1:2)", true),
-        ("lost (a.rs:1:2)", "lost (a.rs:7:2)", false),
+        ("differ\n left: A\n right: B", "differ\n left: A\n right: C", true),
+        ("a peer failed (b.rs:1:2)", "a peer failed (b.rs:9:2)", true),
         ("error: refused", "error: timed out", false),
     ] {
-        assert_eq!(without_values(first) == without_values(second), is_same, "{first}");
+        assert_eq!(at(first, "a.rs:1:2") == at(second, "a.rs:1:2"), is_same, "{first}");
     }
+    assert_ne!(at("lost", "a.rs:1:2"), at("lost", "a.rs:7:2"));
 }

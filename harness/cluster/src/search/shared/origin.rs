@@ -22,12 +22,19 @@ pub(crate) struct Order {
 /// The error says why the run cannot be copied, and ends the origin.
 pub(crate) type Reply = Result<(), String>;
 
-pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+/// Writes a message as one line of JSON.
+///
+/// # Errors
+/// The other side has ended.
+pub fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     stream.write_all((serde_json::to_string(message)? + "\n").as_bytes())
 }
 
-/// The two sides take turns, so the buffer never takes a part of a later message.
-pub(crate) fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
+/// Reads such a line. The two sides take turns, so the buffer never takes a part of a later message.
+///
+/// # Errors
+/// The other side has ended.
+pub fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;
     Ok(serde_json::from_str(&line)?)
@@ -38,11 +45,10 @@ pub(crate) use copies::{become_origin, serve};
 
 #[cfg(feature = "programs")]
 mod copies {
-    use std::io;
     use std::os::unix::net::UnixStream;
 
     use harness_env::Lock;
-    use harness_sim::fork::{self, Paused};
+    use harness_sim::fork::{self, Forked, Paused};
     use harness_vtime::{Inherited, Snapshot};
 
     use super::{Order, Reply, receive, send};
@@ -62,30 +68,37 @@ mod copies {
         fork::pause(move |paused| match copy_for_each_order(paused, &driver, &inherited) {
             Ok(order) => Some(order),
             Err(error) => {
-                _ = send(&driver, &Reply::Err(error.to_string()));
+                _ = send(&driver, &Reply::Err(error.0));
                 fork::exit(1)
             }
         })
+    }
+
+    /// Why the run cannot be copied.
+    struct Refusal(String);
+
+    impl<E: std::fmt::Display> From<E> for Refusal {
+        fn from(error: E) -> Self {
+            Refusal(error.to_string())
+        }
     }
 
     fn copy_for_each_order(
         paused: &Paused,
         driver: &UnixStream,
         inherited: &Inherited,
-    ) -> io::Result<Order> {
-        if let Some(obstacle) = paused.obstacle() {
-            return Err(io::Error::other(obstacle));
-        }
+    ) -> Result<Order, Refusal> {
+        paused.check()?;
         if directory().exists() {
-            return Err(io::Error::other("a host or a pod has files outside of a program's disk"));
+            return Err("a host or a pod has files outside of a program's disk".into());
         }
         let mut snapshot = Snapshot::take(inherited)?;
         loop {
             let order = receive(driver)?;
-            match paused.fork()? {
-                None => return snapshot.resume().map(|()| order),
-                Some(status) if status.success() => snapshot.repair()?,
-                Some(_) => fork::exit(1),
+            match paused.check()?.fork()? {
+                Forked::Copy => return Ok(snapshot.resume().map(|()| order)?),
+                Forked::Ended(status) if status.success() => snapshot.repair()?,
+                Forked::Ended(_) => fork::exit(1),
             }
             send(driver, &Reply::Ok(()))?;
         }

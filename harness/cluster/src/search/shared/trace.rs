@@ -10,12 +10,12 @@ use super::beginning::Beginning;
 use super::pins::Anchor;
 use super::points::Point;
 use crate::model::observed::Observed;
-use crate::model::outcome::Transcript;
+use crate::model::outcome::{Reason, Transcript};
 use crate::model::schedule::{Moment, Schedule};
 
 /// Everything that remains of a run.
 pub(crate) struct Execution<T> {
-    pub result: Result<T, String>,
+    pub result: Result<T, Reason>,
     pub digest: Digest,
     pub transcript: Transcript,
     pub trace: Trace,

@@ -19,6 +19,7 @@ use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::model::error::Result;
+use crate::model::outcome::Reason;
 use crate::state::report::{fail, fail_as_inconclusive, report};
 
 pub(super) struct Policy<'a> {
@@ -95,10 +96,11 @@ impl<'a> Policy<'a> {
     }
 
     fn report(&self, crash: &Crash) {
-        fail(match crash.cause {
+        let message = match crash.cause {
             Cause::Panic(_) => crash.describe(&self.owner),
             _ => format!("{}: {}", self.owner, crash.describe(&self.program.command.name)),
-        });
+        };
+        fail(Reason { message, location: crash.cause.location().map(str::to_owned) });
     }
 
     /// A PID that a command has read from the server's files means another process in its own container.

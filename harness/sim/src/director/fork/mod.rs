@@ -7,6 +7,7 @@
 //! The original waits for the copy. One process of a family therefore computes at a time. A process with several
 //! jobs gives each of them a `Server`, which forks in its place.
 
+mod quiet;
 mod run_process;
 mod watched;
 
@@ -18,19 +19,15 @@ use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness_env::Lock;
-use harness_env::real::HANGUP_THREAD;
+use rustix::process::{Pid, Signal, WaitOptions};
 
 use crate::process::task;
 use crate::state::with_run;
 
 pub use crate::thread::os::{cpu_time, is_run_process};
+pub use quiet::Quiet;
 pub use run_process::{RunProcess, first_readable, kill_with_parent};
-pub use watched::{Paused, pause};
-
-/// The thread of the run, and the one that waits for its end.
-const THREADS_MAX: usize = 2;
-/// How often [`has_at_most_threads`] looks for a thread that was joined, but that the kernel still lists.
-const LOOKS_MAX: usize = 100;
+pub use watched::{Copyable, Forked, Paused, pause};
 
 /// The name of a thread that does not prevent a fork, because it works only while it holds [`AWAKE`].
 pub const BYSTANDER: &str = "bystander";
@@ -68,7 +65,7 @@ impl Parent {
 /// The process has further threads, or the operating system refuses.
 pub fn fork() -> io::Result<Fork> {
     let (mut reader, writer) = io::pipe()?;
-    let Some(child) = copy(THREADS_MAX)? else { return Ok(Fork::Child(Parent(writer))) };
+    let Some(child) = copy(Quiet::with_waiter()?)? else { return Ok(Fork::Child(Parent(writer))) };
     drop(writer);
     let mut message = Vec::new();
     let is_complete = reader.read_to_end(&mut message).is_ok();
@@ -78,7 +75,7 @@ pub fn fork() -> io::Result<Fork> {
 /// A copy of this process that answers over a connection. It is killed when this is dropped.
 #[derive(Debug)]
 pub struct Server {
-    process: libc::pid_t,
+    process: Pid,
     /// The connection to it.
     pub stream: UnixStream,
 }
@@ -89,9 +86,8 @@ impl Server {
     /// # Errors
     /// The process has another thread, or the operating system refuses.
     pub fn start(serve: impl FnOnce(UnixStream)) -> io::Result<Server> {
-        has_at_most_threads(1);
         let (stream, other) = UnixStream::pair()?;
-        let Some(process) = copy(1)? else {
+        let Some(process) = copy(Quiet::alone()?)? else {
             drop(stream);
             exit(catch_unwind(AssertUnwindSafe(|| serve(other))).is_err().into())
         };
@@ -101,8 +97,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // SAFETY: the call takes no pointer, and the number is that of our child until we have waited for it.
-        unsafe { libc::kill(self.process, libc::SIGKILL) };
+        _ = rustix::process::kill_process(self.process, Signal::KILL);
         has_succeeded(self.process);
     }
 }
@@ -126,32 +121,10 @@ pub fn skip_teardown(select: impl Fn(&str, &str) -> bool) {
     }));
 }
 
-/// Returns whether at most `limit` threads can hold a lock, after giving joined ones time to disappear.
-#[expect(clippy::disallowed_methods, reason = "no run is under way")]
-pub fn has_at_most_threads(limit: usize) -> bool {
-    // No call waits for the kernel to forget a thread. This time decides only whether runs fork, and no result.
-    for _ in (0..LOOKS_MAX).take_while(|_| count_threads().is_ok_and(|it| it > limit)) {
-        std::thread::sleep(std::time::Duration::from_millis(1));
-    }
-    count_threads().is_ok_and(|it| it <= limit)
-}
-
-/// Counts the threads that can hold a lock.
-fn count_threads() -> io::Result<usize> {
-    let name = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("comm"));
-    let names = std::fs::read_dir("/proc/self/task")?.map(|task| name(task?));
-    let is_idle = |name: &String| [HANGUP_THREAD, BYSTANDER].contains(&name.trim());
-    Ok(names.filter(|it| !it.as_ref().is_ok_and(is_idle)).count())
-}
-
 /// Returns the number of the copy in the original, and `None` in the copy.
-fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
-    let threads = count_threads()?;
-    if threads > threads_max {
-        return Err(io::Error::other(format!("the process has {threads} threads")));
-    }
+fn copy(_: Quiet) -> io::Result<Option<Pid>> {
     let (parent, _awake) = (std::process::id(), AWAKE.lock());
-    // SAFETY: the other threads wait for this one, for a hangup or for `AWAKE`, so they hold no lock and change no memory.
+    // SAFETY: `Quiet` shows that the other threads wait for this one, for a hangup or for `AWAKE`, so they hold no lock and change no memory.
     match unsafe { libc::fork() } {
         ..0 => Err(io::Error::last_os_error()),
         0 => {
@@ -159,34 +132,27 @@ fn copy(threads_max: usize) -> io::Result<Option<libc::pid_t>> {
             IS_COPY.store(true, Ordering::Relaxed);
             Ok(None)
         }
-        child => Ok(Some(child)),
+        child => Ok(Pid::from_raw(child)),
     }
 }
 
 /// Makes a new copy end with the thread that has forked it.
 fn die_with_parent(parent: u32) {
-    // SAFETY: the call takes no pointer.
-    unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) };
+    _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     if std::os::unix::process::parent_id() != parent {
         exit(1);
     }
 }
 
 /// Waits for the end of a child.
-fn has_succeeded(child: libc::pid_t) -> bool {
+fn has_succeeded(child: Pid) -> bool {
     wait_for(child).is_ok_and(|status| status.success())
 }
 
-fn wait_for(child: libc::pid_t) -> io::Result<ExitStatus> {
-    let mut status = 0;
-    // SAFETY: `status` is valid for the call.
-    while unsafe { libc::waitpid(child, &raw mut status, 0) } < 0 {
-        let error = io::Error::last_os_error();
-        if error.kind() != io::ErrorKind::Interrupted {
-            return Err(error);
-        }
-    }
-    Ok(ExitStatus::from_raw(status))
+fn wait_for(child: Pid) -> io::Result<ExitStatus> {
+    let wait = || rustix::process::waitpid(Some(child), WaitOptions::empty());
+    let (_, status) = rustix::io::retry_on_intr(wait)?.expect("the call blocks");
+    Ok(ExitStatus::from_raw(status.as_raw()))
 }
 
 /// Ends the process at once, also in the middle of a run. It drops nothing and flushes no buffer.

@@ -14,8 +14,9 @@ use std::ptr::null_mut;
 use std::sync::Barrier;
 
 use harness_env::Lock;
+use rustix::process::Pid;
 
-use super::{THREADS_MAX, die_with_parent, exit, has_at_most_threads, wait_for};
+use super::{Quiet, die_with_parent, exit, wait_for};
 use crate::posix;
 use crate::state::current;
 use crate::thread::os::current_thread;
@@ -42,28 +43,48 @@ pub fn pause<T>(f: impl FnOnce(&Paused) -> T) -> T {
     result
 }
 
-impl Paused {
-    /// Returns why a copy would not continue like the original.
-    pub fn obstacle(&self) -> Option<&'static str> {
-        if cfg!(not(all(target_arch = "x86_64", target_env = "gnu"))) {
-            Some("runs can be copied only on x86-64 with glibc")
-        } else if current::process().is_some() {
-            Some("a host has made the call, and not the test")
-        } else if !has_at_most_threads(THREADS_MAX) {
-            Some("the test has a thread or an unfinished `spawn_blocking` job")
-        } else if posix::has_changed_files() {
-            Some("the test or a host has changed a real file")
-        } else {
-            None
-        }
-    }
+/// A paused run whose copy would continue like the original.
+pub struct Copyable<'a> {
+    paused: &'a Paused,
+    _quiet: Quiet,
+}
 
-    /// Copies this process. Returns `None` in the copy, which must not call this again. The original waits for the
-    /// copy, and returns its status.
+/// The two sides of [`Copyable::fork`].
+pub enum Forked {
+    /// This process is the copy.
+    Copy,
+    /// This process is the original, and the copy has ended like this.
+    Ended(ExitStatus),
+}
+
+impl Paused {
+    /// Checks that the run can be copied once.
+    ///
+    /// # Errors
+    /// Why a copy would not continue like the original.
+    pub fn check(&self) -> Result<Copyable<'_>, &'static str> {
+        if cfg!(not(all(target_arch = "x86_64", target_env = "gnu"))) {
+            return Err("runs can be copied only on x86-64 with glibc");
+        }
+        if current::process().is_some() {
+            return Err("a host has made the call, and not the test");
+        }
+        let Ok(_quiet) = Quiet::with_waiter() else {
+            return Err("the test has a thread or an unfinished `spawn_blocking` job");
+        };
+        if posix::has_changed_files() {
+            return Err("the test or a host has changed a real file");
+        }
+        Ok(Copyable { paused: self, _quiet })
+    }
+}
+
+impl Copyable<'_> {
+    /// Copies this process. The original waits for the copy.
     ///
     /// # Errors
     /// The operating system refuses.
-    pub fn fork(&self) -> io::Result<Option<ExitStatus>> {
+    pub fn fork(self) -> io::Result<Forked> {
         let mut stack = vec![0_u8; STACK_SIZE];
         let [mut context, mut waiting] = [MaybeUninit::<libc::ucontext_t>::zeroed(); 2];
         let mut signal_stack = MaybeUninit::zeroed();
@@ -73,24 +94,31 @@ impl Paused {
             storage: current_thread(),
             id: id_address()?,
         };
-        watchdog::post(move || fork_on_watchdog(thread));
         // SAFETY: `wait` runs on a stack of its own, and returns to `context`. In the copy, `resume` goes there instead.
+        // That thread can take over this one's state, because `Copyable` shows that only the watchdog runs beside it.
         unsafe {
-            libc::sigaltstack(null_mut(), signal_stack.as_mut_ptr());
-            libc::getcontext(waiting.as_mut_ptr());
+            if libc::sigaltstack(null_mut(), signal_stack.as_mut_ptr()) < 0
+                || libc::getcontext(waiting.as_mut_ptr()) < 0
+            {
+                return Err(io::Error::last_os_error());
+            }
             let waiting = waiting.assume_init_mut();
             waiting.uc_stack.ss_sp = stack.as_mut_ptr().cast();
             waiting.uc_stack.ss_size = STACK_SIZE;
             waiting.uc_link = context.as_mut_ptr();
             libc::makecontext(waiting, wait, 0);
-            libc::swapcontext(context.as_mut_ptr(), waiting);
+            watchdog::post(move || fork_on_watchdog(thread));
+            if libc::swapcontext(context.as_mut_ptr(), waiting) < 0 {
+                // The watchdog would wait for ever, with pointers into this frame.
+                std::process::abort();
+            }
             libc::sigaltstack(signal_stack.as_ptr(), null_mut());
         }
         let ending = ENDING.lock().take();
-        if ending.is_none() && self.has_filter {
+        if ending.is_none() && self.paused.has_filter {
             posix::deny_raw_sockets();
         }
-        ending.transpose()
+        Ok(ending.transpose()?.map_or(Forked::Copy, Forked::Ended))
     }
 }
 
@@ -113,35 +141,31 @@ extern "C" fn wait() {
 
 /// Returns where the C library keeps the ID of the calling thread. `join` waits for the kernel to clear it.
 fn id_address() -> io::Result<*mut c_int> {
-    let mut address = null_mut();
-    // SAFETY: the call writes one pointer.
-    match unsafe { libc::prctl(libc::PR_GET_TID_ADDRESS, &raw mut address) } {
-        0 => Ok(address),
-        _ => Err(io::Error::last_os_error()),
-    }
+    Ok(rustix::thread::get_clear_child_tid_address()?.map_or(null_mut(), |it| it.as_ptr().cast()))
 }
 
 fn fork_on_watchdog(thread: Thread) {
     MEETING.wait();
     let parent = std::process::id();
     let ending = match fork_without_handlers() {
-        Ok(0) => {
+        Ok(None) => {
             die_with_parent(parent);
             return start(&thread);
         }
-        copy => copy.and_then(wait_for),
+        Ok(Some(copy)) => wait_for(copy),
+        Err(error) => Err(error),
     };
     *ENDING.lock() = Some(ending);
     MEETING.wait();
 }
 
-fn fork_without_handlers() -> io::Result<libc::pid_t> {
+fn fork_without_handlers() -> io::Result<Option<Pid>> {
     let flags = libc::c_long::from(libc::SIGCHLD | libc::CLONE_CHILD_SETTID);
     // SAFETY: the only other thread is in `wait`, where it holds no lock that the copy takes.
     match unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, id_address()?, 0_usize) }
     {
         ..0 => Err(io::Error::last_os_error()),
-        copy => Ok(copy as libc::pid_t),
+        copy => Ok(Pid::from_raw(copy as i32)),
     }
 }
 

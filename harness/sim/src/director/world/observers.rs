@@ -16,8 +16,8 @@ impl World {
         io_events::set_listener(Some(Rc::new(listener)));
     }
 
-    /// Calls `listener` for each panic, even a caught one. That of the director has no `process_id`.
-    pub fn on_panic(&self, listener: impl Fn(&Event) + 'static) {
+    /// Calls `listener` for each panic, even a caught one, with its source location. That of the director has no `process_id`.
+    pub fn on_panic(&self, listener: impl Fn(&Event, Option<&str>) + 'static) {
         panics::add_listener(Rc::new(listener));
     }
 

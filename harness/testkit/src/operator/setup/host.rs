@@ -131,7 +131,7 @@ impl Host for Versions {
     fn replicas(self: Arc<Self>, world: World, launches: Vec<Launch>) -> Replicas {
         let machines = launches.iter().map(|it| it.machine.clone()).collect();
         let launcher = FunctionLauncher { world, versions: self, launches };
-        Replicas::new(world, machines, false, launcher)
+        Replicas::new(world, machines, launcher)
     }
 }
 

@@ -249,7 +249,8 @@ impl OperatorTest {
     /// Runs the test and prints a summary.
     ///
     /// The environment variables `ANATOMY_KEEP_GOING`, `ANATOMY_ACCEPT` and `ANATOMY_SHOW_STATE` have the same
-    /// effect as the corresponding methods. `ANATOMY_VERBOSE` prints all lists in full.
+    /// effect as the corresponding methods. `ANATOMY_VERBOSE` prints all lists in full, and `ANATOMY_JOBS` limits
+    /// the parallel runs.
     ///
     /// # Panics
     /// Panics if a run fails a check. The message includes the minimal schedule, a timeline and a replay command.
@@ -283,7 +284,7 @@ impl OperatorTest {
 
     /// Runs the test silently, and returns everything that [`OperatorTest::test`] would print.
     pub fn findings(self) -> Findings {
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        let jobs = anatomy_cluster::internal::jobs();
         self.plan().map_or_else(Findings::from, |plan| {
             let mut rounds = Rounds::new(&plan);
             rounds.run(jobs, |_| {});

@@ -18,7 +18,7 @@ use harness_vtime::inputs::{self, Input};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::subject::Subject;
+use crate::operator::Operator;
 use crate::search::report::coverage::Passed;
 use crate::search::run::settings::Settings;
 
@@ -107,7 +107,7 @@ pub(super) fn limit(settings: &Settings) -> String {
 
 impl Cache {
     /// Creates the folder of a test, if the test has a cache.
-    pub fn open(case: &impl Subject, settings: &Settings) -> Result<Option<Self>, String> {
+    pub fn open(case: &Operator, settings: &Settings) -> Result<Option<Self>, String> {
         let Some(root) = &settings.cache else { return Ok(None) };
         let Settings { seed, timeout, cluster, name, identity, files, .. } = settings;
         let mut hash = Xxh3::new();

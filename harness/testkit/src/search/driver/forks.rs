@@ -4,15 +4,13 @@
 //! then forks for each task. A fork has the result that the run would have from its start. If it gives no answer, the
 //! job executes the task itself.
 
-use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anatomy_cluster::internal::{receive, send};
 use harness_env::Lock;
 use harness_sim::fork::{self, Fork, Parent, Server};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::plan::Plan;
 use super::rounds::{Task, Tried};
@@ -34,8 +32,8 @@ impl Plan<'_> {
             let time = time_left.filter(|it| !it.is_zero());
             let question = (task, time.map(|it| it.saturating_add(self.start.elapsed())));
             let ask = |server: Server| {
-                send(&server.stream, &question)?;
-                let answer: Option<Tried> = receive(&server.stream)?;
+                send(&server.stream, &question).ok()?;
+                let answer: Option<Tried> = receive(&server.stream).ok()?;
                 idle.lock().push(server);
                 answer
             };
@@ -60,32 +58,21 @@ impl Plan<'_> {
         self.case.install(self.settings, &self.expected, Box::new(choose), &|run| {
             let Some(((task, end), parent)) = own.lock().take() else { return };
             let time = end.map(|end| end.saturating_sub(self.start.elapsed()));
-            parent.finish(&line(&self.try_with(task, time, run)));
+            let tried = serde_json::to_vec(&self.try_with(task, time, run));
+            parent.finish(&tried.expect("all keys are strings"));
         });
     }
 }
 
 /// Returns in each fork. The server passes on their answers, and returns `None` when it cannot go on.
-fn fork_for_each(mut stream: &UnixStream) -> Option<(Question, Parent)> {
+fn fork_for_each(stream: &UnixStream) -> Option<(Question, Parent)> {
     loop {
-        let question = receive(stream)?;
-        match fork::fork().ok()? {
+        let question = receive(stream).ok()?;
+        let answer: Option<Tried> = match fork::fork().ok()? {
             Fork::Child(parent) => return Some((question, parent)),
-            Fork::Finished(answer) if !answer.is_empty() => stream.write_all(&answer).ok()?,
-            _ => send(stream, &None::<Tried>)?,
-        }
+            Fork::Finished(answer) => serde_json::from_slice(&answer).ok(),
+            Fork::Lost => None,
+        };
+        send(stream, &answer).ok()?;
     }
-}
-
-fn line(message: &impl Serialize) -> Vec<u8> {
-    (serde_json::to_string(message).expect("all keys are strings") + "\n").into()
-}
-
-fn send(mut stream: &UnixStream, message: &impl Serialize) -> Option<()> {
-    stream.write_all(&line(message)).ok()
-}
-
-/// The two sides take turns, so nothing follows a line.
-fn receive<T: DeserializeOwned>(stream: &UnixStream) -> Option<T> {
-    serde_json::from_str(&BufReader::new(stream).lines().next()?.ok()?).ok()
 }

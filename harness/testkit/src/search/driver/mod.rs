@@ -14,4 +14,3 @@ pub(crate) mod confirmation;
 pub(crate) mod forks;
 pub(crate) mod plan;
 pub(crate) mod rounds;
-pub(crate) mod subject;

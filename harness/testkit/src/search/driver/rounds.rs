@@ -53,8 +53,7 @@ pub struct Tried {
 }
 
 /// The state of a search. The caller executes the tasks of each round, and adds their results in any order.
-pub struct Rounds<'a, C = crate::Operator> {
-    subject: std::marker::PhantomData<C>,
+pub struct Rounds<'a> {
     plan: &'a Plan<'a>,
     planned: VecDeque<Schedule>,
     follow_ups: VecDeque<Schedule>,
@@ -94,7 +93,6 @@ impl<'a> Rounds<'a> {
             format!("the cache has {}, whose schedules run again", counted(damaged, "damaged line"))
         }));
         Rounds {
-            subject: std::marker::PhantomData,
             plan,
             planned: plan.schedules.iter().cloned().collect(),
             follow_ups: VecDeque::new(),

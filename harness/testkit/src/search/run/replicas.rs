@@ -88,7 +88,7 @@ impl Replicas {
     pub const GRACE: Duration = Duration::from_secs(30);
 
     /// Prepares a replica for each machine. [`Replicas::supervise`] starts one.
-    pub fn new(world: World, machines: Vec<String>, _: bool, launcher: impl Launcher) -> Self {
+    pub fn new(world: World, machines: Vec<String>, launcher: impl Launcher) -> Self {
         Replicas::with(world, machines, Starter::Launcher(Box::new(launcher)))
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anatomy::internal::Rounds;
-use anatomy::{Findings, Operator, OperatorTest};
+use anatomy::{Findings, OperatorTest};
 use harness_env::Lock;
 use harness_env::real::Replacement;
 use harness_explore::formats;
@@ -257,7 +257,7 @@ impl Search<'_> {
         let bar = draw(own.len(), "schedules");
         let (mut next_line, mut warnings) = (FIRST_INTERVAL, plan.warnings());
         let mut announced = 0;
-        let mut progress = |rounds: &Rounds<'_, Operator>| {
+        let mut progress = |rounds: &Rounds<'_>| {
             let (done, total, found) = rounds.progress();
             bar.set_length(total as u64);
             bar.set_position(done as u64);
@@ -297,7 +297,7 @@ impl Search<'_> {
         };
         let mut rounds = Rounds::new(&plan);
         progress(&rounds);
-        let finish = |rounds: Rounds<'_, Operator>, jobs| {
+        let finish = |rounds: Rounds<'_>, jobs| {
             bar.finish_and_clear();
             let activity = "replaying each new finding";
             let bar = output::spinner(activity);

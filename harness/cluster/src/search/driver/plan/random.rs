@@ -31,6 +31,8 @@ pub(crate) fn schedule(
     for _ in 0..=rng.below(RANDOM_FAULTS_MAX) {
         let point = rng.pick(points).expect("the baseline has points");
         let action = *rng.pick(&point.actions).expect("a point has actions");
+        // A quarter each moves to a later call of that kind, into the previous fault, or to any time. The baseline has
+        // no point for the retries, recoveries and timers that those meet.
         let moment = match (rng.below(4), &point.moment) {
             (0, Moment::Call(nth, call)) => {
                 Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
@@ -44,6 +46,7 @@ pub(crate) fn schedule(
             }
             _ => point.moment.clone(),
         };
+        // Timeouts spread over orders of magnitude. By default, these limits are 1, 5, 15 and 45 seconds.
         let longest = long / *rng.pick(&[45, 9, 3, 1]).expect("it is not empty");
         let steps = (longest.as_millis() / short.as_millis()).max(1);
         let duration = short * (1 + rng.below(steps as u64) as u32);

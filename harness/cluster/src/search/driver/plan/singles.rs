@@ -61,7 +61,7 @@ impl<'a> Singles<'a> {
     }
 
     /// Takes from all remaining faults. Every call gets one fault before any gets a second.
-    pub fn further(mut self, budget: usize) -> Plan {
+    pub fn further(&mut self, budget: usize) -> Plan {
         self.remaining.append(&mut self.messages);
         Rng::from_key(0).shuffle(&mut self.remaining);
         self.remaining.sort_by_key(|Candidate { point, choice, .. }| {

@@ -1,0 +1,65 @@
+//! The stages of a search, in their order, and the share of the budget that each gets.
+//!
+//! A share is a percentage of what the earlier stages have left, and a stage that runs out of candidates passes its
+//! rest on. So no number has to be exact. They are tuned on the benchmarks in `docs/contributors/benchmarks.md`.
+
+/// A batch of runs that is planned at once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Inputs,
+    Variations,
+    LeadingSingles,
+    FirstMessages,
+    MessageTimeouts,
+    Singles,
+    LaterMessages,
+    SingleTimeouts,
+    Pairs,
+    Triples,
+    FurtherSingles,
+    Random,
+}
+
+const SHARES: [(Stage, usize); 12] = [
+    // A run without faults is cheap, and both finds bugs and shows which inputs deserve faults.
+    (Stage::Inputs, 15),
+    // Split reads and yields change every connection at once, so a few runs show their bugs.
+    (Stage::Variations, 2),
+    // This is a part of the share of `Singles`. Many bugs need only one of the first, so they need not wait.
+    (Stage::LeadingSingles, 10),
+    // Most bugs of a service with a database need no crash, only a held, lost or failed message.
+    (Stage::FirstMessages, 25),
+    // A long fault shows a few timeouts, and only the durations between them are new.
+    (Stage::MessageTimeouts, 7),
+    // Most known bugs need one fault. Their runs also supply the points for all pairs.
+    (Stage::Singles, 50),
+    // Later messages mostly repeat a statement or a request that has had its fault.
+    (Stage::LaterMessages, 8),
+    // As for the messages.
+    (Stage::SingleTimeouts, 7),
+    // Only a second fault reaches recovery code, and there are far more pairs than runs.
+    (Stage::Pairs, 55),
+    // Few calls appear only after two faults.
+    (Stage::Triples, 20),
+    // A large budget should try every call, but leave some runs to chance.
+    (Stage::FurtherSingles, 70),
+    // Other seeds and up to seven faults find what no plan foresees.
+    (Stage::Random, 100),
+];
+
+/// The share of variations if no fault is possible, because they are then all that the search can try.
+pub(super) const ONLY_VARIATIONS: usize = 20;
+/// The faults of one input get at least this many runs, which lets each stage have some.
+pub(super) const RUNS_PER_BASELINE: usize = 80;
+/// Fewer runs than this all go to faults, or the search would inject none.
+pub(super) const TINY_BUDGET: usize = 5;
+
+impl Stage {
+    pub fn all() -> impl Iterator<Item = Stage> {
+        SHARES.into_iter().map(|(stage, _)| stage)
+    }
+
+    pub fn percent(self) -> usize {
+        SHARES.iter().find(|(stage, _)| *stage == self).expect("each stage has a row").1
+    }
+}
