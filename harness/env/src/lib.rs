@@ -20,6 +20,7 @@ pub mod net;
 mod parallel;
 pub mod real;
 pub mod rng;
+pub mod shell;
 pub mod tasks;
 pub mod text;
 pub mod wall_time;

@@ -60,6 +60,12 @@ pub trait Specification {
         None
     }
 
+    /// Whether the search only looks for operations that the next answer conflicts with, directly or through others.
+    /// That finds an order among many independent operations quickly, but it can miss one.
+    fn is_hasty(&self) -> bool {
+        false
+    }
+
     /// Whether the answers from `level` on may still be possible after a transition.
     fn keeps(
         &self,
@@ -281,8 +287,11 @@ impl Search<'_> {
         budget: &mut u64,
     ) -> Vec<Transition> {
         let answer = OperationRef::Known(from.level as u32);
-        let open = self.open(from);
+        let mut open = self.open(from);
         *budget = budget.saturating_sub(open.len() as u64);
+        if self.specification.is_hasty() {
+            open = self.conflicting(from.state, answer, open);
+        }
         let mut others: Vec<(usize, bool, Transition)> = Vec::new();
         for operation in open.iter().copied().filter(|operation| *operation != answer) {
             let Some(transition) = self.transition(from.state, operation) else { continue };
@@ -314,6 +323,25 @@ impl Search<'_> {
         transitions
             .extend(two.into_iter().flatten().filter(|transition| self.keeps(from, *transition)));
         transitions
+    }
+
+    /// Returns `first`, and those of `others` that do not commute with it or with another of the result.
+    fn conflicting(
+        &mut self,
+        state: u32,
+        first: OperationRef,
+        mut others: Vec<OperationRef>,
+    ) -> Vec<OperationRef> {
+        others.retain(|other| *other != first);
+        let mut after = |a, b| {
+            self.specification.after(state, a).and_then(|it| self.specification.after(it, b))
+        };
+        let (mut found, mut next) = (vec![first], 0);
+        while let Some(&one) = found.get(next) {
+            found.extend(others.extract_if(.., |other| after(one, *other) != after(*other, one)));
+            next += 1;
+        }
+        found
     }
 
     /// Returns the operations that can take effect now in some state.

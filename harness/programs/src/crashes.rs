@@ -6,6 +6,7 @@
 //! | the main thread panics, and the exit status is 0 | the same |
 //! | a thread panics, and the program exits with an error | [`Ending::panic`](crate::Ending::panic) |
 //! | a thread panics, and the program goes on | [a worker's crash](crate::Owner::worker_crash) |
+//! | an uncaught exception ends a thread of Python or Java, other than the first | the same |
 //! | the processor ends a subprocess | the same |
 
 use harness_vtime::Exit;
@@ -33,9 +34,11 @@ pub enum Cause {
     Subprocess(i32),
     /// A thread of a Rust program has panicked.
     Panic(Panic),
+    /// An uncaught exception has ended a thread of a Python or Java program.
+    Exception(Panic),
 }
 
-/// What Rust's default hook has printed. Both parts are empty after another hook.
+/// What a runtime's default hook has printed. Both parts are empty after another hook.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Panic {
     /// Its message.
@@ -56,11 +59,21 @@ impl Cause {
                 format!("{program} panicked: {message} ({location})")
             }
             Cause::Panic(_) => format!("{program} panicked"),
+            Cause::Exception(Panic { message, location }) => {
+                let place = location.as_ref().map_or_default(|it| format!(" ({it})"));
+                format!("{program} has lost a thread to {message}{place}")
+            }
         }
     }
 
     /// Like [`describe`](Self::describe), without what varies between runs and builds. Accepted findings have this text.
     pub fn identify(&self, program: &str) -> String {
+        if let Cause::Exception(Panic { message, .. }) = self {
+            return format!(
+                "{program} has lost a thread to {}",
+                message.split(':').next().unwrap_or_default()
+            );
+        }
         let Cause::Panic(_) = self else { return self.describe(program) };
         let file = self.location().and_then(|location| location.rsplitn(3, ':').last());
         format!("{program} panicked{}", file.map_or_default(|file| format!(" in {file}")))
@@ -69,7 +82,7 @@ impl Cause {
     /// Returns the source location, if it is known.
     pub fn location(&self) -> Option<&str> {
         match self {
-            Cause::Panic(panic) => panic.location.as_deref(),
+            Cause::Panic(panic) | Cause::Exception(panic) => panic.location.as_deref(),
             Cause::Signal(_) | Cause::Subprocess(_) => None,
         }
     }

@@ -16,6 +16,7 @@ pub mod ansi;
 mod cache;
 mod crashes;
 mod ending;
+mod exceptions;
 mod exec;
 mod executable;
 #[cfg(feature = "images")]

@@ -17,6 +17,7 @@ use tokio::time::sleep;
 
 use crate::crashes::{Cause, Crash, Panics, Verdict};
 use crate::ending::Ending;
+use crate::exceptions::Exceptions;
 use crate::exec::Container;
 use crate::log::Log;
 
@@ -77,6 +78,7 @@ pub struct Supervisor {
     began: Duration,
     log: Log,
     panics: Panics,
+    exceptions: Exceptions,
     /// The signal of a fault in the first process, which its runtime has turned into an exit.
     fault: Option<i32>,
     has_orphans: bool,
@@ -98,6 +100,7 @@ impl Supervisor {
             began: world.now(),
             log: Log::default(),
             panics: Panics::default(),
+            exceptions: Exceptions::default(),
             fault: None,
             has_orphans: false,
             life: watch::Sender::new(()),
@@ -193,7 +196,11 @@ impl Supervisor {
 
     fn take_line(&mut self, line: &str, owner: &mut impl Owner) {
         owner.line(line);
-        self.panics.read(self.log.push(self.world.wall(), line));
+        let line = self.log.push(self.world.wall(), line);
+        self.panics.read(line);
+        if let Some(exception) = self.exceptions.read(line) {
+            owner.worker_crash(self.crash(Cause::Exception(exception)));
+        }
     }
 
     fn take_last_lines(&mut self, owner: &mut impl Owner) {

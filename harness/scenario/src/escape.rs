@@ -1,17 +1,6 @@
 //! Escapes text for a shell and for a terminal. `harness-report` has the functions for markup.
 
-/// Returns `text` as one word of a POSIX shell, in quotes if it needs them.
-///
-/// `shlex` would quote the `name=level` in every printed command. It also uses double quotes, and the code that wraps
-/// a command for the terminal knows only single ones.
-pub fn shell(text: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+=@%,:".contains(c);
-    // zsh expands a word that begins with `=`.
-    match text.chars().all(is_plain) && !text.is_empty() && !text.starts_with('=') {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', "'\\''")),
-    }
-}
+pub use harness_env::shell::quote as shell;
 
 /// Returns `text` as one line that a terminal only displays. Tabs and line breaks become spaces,
 /// and each other control character a visible one: `␛` for ESC.

@@ -58,6 +58,8 @@ pub(crate) struct Process {
     pub fault: Option<(i32, Duration)>,
     /// Whether another program in its container has sent it a signal such as `SIGSEGV`, which makes its end no crash.
     pub was_told_to_crash: bool,
+    /// Whether it would notice the end of the first process. `None` until it has waited for descriptors without a limit.
+    pub watches_first: Option<bool>,
 }
 
 /// A place that a panic passes.
@@ -103,6 +105,7 @@ impl Process {
             panicking: None,
             fault: None,
             was_told_to_crash: false,
+            watches_first: None,
         })
     }
 
@@ -185,13 +188,15 @@ impl Process {
         Some(())
     }
 
-    /// Makes a Rust program stop with `SIGTRAP` when it panics, if it has symbols.
+    /// Makes a Rust program stop with `SIGTRAP` when it panics.
     pub fn break_at_panics(&mut self) -> Option<Panics> {
         let program = Executed::by(self.pid).ok().filter(|_| !self.is_go());
         let panics = rust::find_panics(&program?)?;
         if let Panics::At { before_hook, after_hook } = panics {
             self.add_breakpoint(Breakpoint::AfterHook, after_hook)?;
             before_hook.and_then(|offset| self.add_breakpoint(Breakpoint::BeforeHook, offset));
+        } else if let Panics::Hidden { unwinding: Some(offset) } = panics {
+            self.add_breakpoint(Breakpoint::AfterHook, offset);
         }
         Some(panics)
     }

@@ -13,6 +13,8 @@ const MANGLED_PREFIX: &[u8] = b"___rustc10";
 /// Parts of the mangled name of the function that calls the hook, in newer and in older releases.
 const HOOK_CALLERS: [&[u8]; 2] =
     [b"3std9panicking15panic_with_hook", b"3std9panicking20rust_panic_with_hook"];
+/// The class of Rust's exceptions, as the operand of a `movabs`, in newer and in older releases.
+const CLASSES: [&[u8]; 2] = [b"MOZ\0RUST", b"TSUR\0ZOM"];
 /// Sections that stripping keeps, each with a text that only Rust puts there.
 const MARKS: [(&[u8], &[u8]); 2] =
     [(b".comment", b"rustc version"), (b".rodata", b"RUST_BACKTRACE")];
@@ -22,14 +24,34 @@ const MARKS: [(&[u8], &[u8]); 2] =
 pub(crate) enum Panics {
     /// They pass these addresses, which are relative to the entry point.
     At { before_hook: Option<u64>, after_hook: u64 },
-    /// The program has no symbols.
-    Hidden,
+    /// The program has no symbols. If its panics unwind, they pass this address after the hook.
+    Hidden { unwinding: Option<u64> },
 }
 
 /// Returns `None` for a program that is not written in Rust.
 pub(crate) fn find_panics(program: &Executed) -> Option<Panics> {
     let mapping = program.map().ok()?;
-    search(mapping.bytes()).or_else(|| has_mark(mapping.bytes())?.then_some(Panics::Hidden))
+    let file = mapping.bytes();
+    search(file)
+        .or_else(|| has_mark(file)?.then(|| Panics::Hidden { unwinding: find_unwinding(file) }))
+}
+
+/// Finds the instruction that gives a new exception its class. The only other one with that operand compares it.
+fn find_unwinding(file: &[u8]) -> Option<u64> {
+    let endian = LittleEndian;
+    let header = FileHeader64::<LittleEndian>::parse(file).ok()?;
+    let (_, section) = header.sections(endian, file).ok()?.section_by_name(endian, b".text")?;
+    let code = section.data(endian, file).ok()?;
+    // `movabs REGISTER, CLASS`, and then `mov [ADDRESS], REGISTER`.
+    let stores = |start: &usize| {
+        matches!(
+            code[*start..],
+            [0x48 | 0x49, 0xb8..=0xbf, _, _, _, _, _, _, _, _, 0x48..=0x4d, 0x89, ..]
+        )
+    };
+    let operands = CLASSES.into_iter().flat_map(|class| memmem::rfind_iter(code, class));
+    let start = operands.filter_map(|at| at.checked_sub(2)).find(stores)?;
+    Some((section.sh_addr(endian) + start as u64).wrapping_sub(header.e_entry(endian)))
 }
 
 fn search(file: &[u8]) -> Option<Panics> {
@@ -74,6 +96,7 @@ fn this_program_has_the_functions_and_a_part_of_it_has_none() {
     let file = std::fs::read(std::env::current_exe().unwrap()).unwrap();
     std::assert_matches!(search(&file), Some(Panics::At { before_hook: Some(_), .. }));
     assert_eq!(has_mark(&file), Some(true));
+    assert!(find_unwinding(&file).is_some());
     for length in [0, 64, 4096, file.len() - 1] {
         assert_eq!(search(&file[..length]), None);
     }

@@ -1,7 +1,7 @@
 //! Adds this program's entries to a kubeconfig that may belong to other clusters too.
 //!
 //! As in kind, an entry replaces the one with its name, and its context becomes the current one.
-//! Every other value stays. A file that cannot be written back with all its values is refused.
+//! Every other value stays, and so does the namespace of that context. A file that cannot be written back with all its values is refused.
 
 use apimachinery::yaml;
 use serde_json::Value;
@@ -22,10 +22,17 @@ pub fn merge(old: &[u8], own: &str) -> Result<String, String> {
             Value::Array(entries) => entries,
             _ => return Err(format!("`{list}` is not a list")),
         };
-        let entry = &own[list][0];
+        let mut entry = own[list][0].clone();
         match entries.iter_mut().find(|other| other["name"] == entry["name"]) {
-            Some(previous) => previous.clone_from(entry),
-            None => entries.push(entry.clone()),
+            Some(previous) => {
+                if let Some(namespace) =
+                    previous.pointer("/context/namespace").filter(|_| list == "contexts")
+                {
+                    entry["context"]["namespace"] = namespace.clone();
+                }
+                *previous = entry;
+            }
+            None => entries.push(entry),
         }
         config[list] = entries.into();
     }
@@ -40,7 +47,9 @@ fn parse(bytes: &[u8]) -> Result<Value, String> {
     if let Some(repeated) = repeated_keys.pop() {
         return Err(repeated);
     }
-    if config["kind"] != "Config" {
+    // kubectl needs no `kind`. A file without any key of a kubeconfig is something else.
+    let has_entries = LISTS.iter().any(|list| config.get(list).is_some());
+    if config.get("kind").map_or(!has_entries, |kind| kind != "Config") {
         return Err("it has no `kind: Config`".to_owned());
     }
     if has_second_document(bytes) {

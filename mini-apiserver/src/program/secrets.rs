@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use harness_env::real::{Machine, Replacement};
 
@@ -78,6 +79,7 @@ fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         DirBuilder::new().recursive(true).mode(PRIVATE_DIRECTORY).create(directory)?;
     }
+    let _lock = path.is_file().then(|| KubectlLock::take(path)).transpose()?;
     let mut file = Replacement::with_mode(path, PRIVATE)?;
     // Another user can have created the name since the caller has looked.
     if is_foreign(path, user) {
@@ -90,6 +92,33 @@ fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
     })?;
     file.write_all(text.as_bytes())?;
     file.finish()
+}
+
+/// The file `NAME.lock`, which kubectl has while it changes a kubeconfig.
+struct KubectlLock(Option<PathBuf>);
+
+impl KubectlLock {
+    fn take(kubeconfig: &Path) -> io::Result<Self> {
+        const ATTEMPTS: usize = 40;
+        const INTERVAL: Duration = Duration::from_millis(50);
+        let path = kubeconfig.with_added_extension("lock");
+        for _ in 0..ATTEMPTS {
+            match fs::File::create_new(&path) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                    std::thread::sleep(INTERVAL)
+                }
+                // kubectl cannot write where we cannot.
+                created => return Ok(KubectlLock(created.ok().map(|_| path))),
+            }
+        }
+        Err(io::Error::other(format!("kubectl is changing it; if not, delete {}", path.display())))
+    }
+}
+
+impl Drop for KubectlLock {
+    fn drop(&mut self) {
+        _ = self.0.as_ref().map(fs::remove_file);
+    }
 }
 
 /// Returns the bytes that writing to `path` would replace.

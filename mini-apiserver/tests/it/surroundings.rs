@@ -157,6 +157,24 @@ fn existing_kubeconfig_keeps_the_entries_of_others() {
 }
 
 #[test]
+fn kubeconfig_is_treated_as_kubectl_treats_it() {
+    let dir = tempdir().expect("a directory");
+    let [config, lock] = ["config", "config.lock"].map(|name| dir.path().join(name));
+    let content = "contexts: [{name: mini-apiserver, context: {namespace: shop}}]";
+    fs::write(&config, content).and_then(|()| fs::write(&lock, "")).expect("room");
+    let messages = Run::start(&dir, "", "--port 0 --kubeconfig config").end();
+    assert!(messages.contains("kubectl is changing it"), "{messages}");
+    assert_eq!(fs::read_to_string(&config).expect("it exists"), content);
+
+    Run::start(&dir, "rm config.lock", "--port 0 --kubeconfig config").end();
+    let written = apimachinery::yaml::parse(&fs::read(config).expect("it exists"), &mut Vec::new())
+        .expect("YAML");
+    let context = &written["contexts"][0]["context"];
+    assert_eq!([&context["namespace"], &context["cluster"]], ["shop", "mini-apiserver"]);
+    assert!(!lock.exists());
+}
+
+#[test]
 fn file_that_would_lose_content_is_refused_as_a_kubeconfig() {
     for (content, cause) in [
         ("my notes".to_owned(), "no `kind: Config`"),

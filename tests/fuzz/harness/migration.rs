@@ -6,8 +6,10 @@
 mod dbmate;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let Ok(section) = dbmate::section(text) else { return };
-    assert!(text.contains(&format!("{}--", section.sql)));
-    // A marker inside the section would now be a second one.
-    assert_eq!(dbmate::section(&format!("{}-- migrate:down", section.sql)), Ok(section));
+    for section in dbmate::sections(text).unwrap_or_default() {
+        assert!(text.contains(&format!("{}--", section.sql)));
+        // A marker inside the section would now be a second one.
+        let alone = dbmate::sections(&format!("{}-- migrate:down", section.sql));
+        assert_eq!(alone, Ok(vec![section]));
+    }
 });

@@ -53,6 +53,28 @@ fn server_receives_each_migration_unchanged_on_one_connection() {
 }
 
 #[test]
+fn migrations_that_only_one_tool_of_a_layout_accepts_are_applied() {
+    require!(installed());
+    let (table, index) =
+        ("create table a as select 1 id;\n", "create index concurrently on a (id);\n");
+    let sections = format!(
+        "-- migrate:up\n{table}-- migrate:down\nx\n-- migrate:up transaction:false\n{index}-- migrate:down"
+    );
+    for (files, expected) in [
+        (&[("1_a.up.sql", table), ("2_b.up.sql", index)][..], "1 1"),
+        (&[("1_a/migration.sql", &format!("{table}{index}")), ("migration_lock.toml", "")], "1 1"),
+        (&[("1_a.sql", &sections)], "1 1"),
+        (&[("V1__a.sql", &format!("{table}COPY a (id) FROM stdin;\n2\n3\n\\.\n"))], "3 0"),
+    ] {
+        let (directory, query) = (
+            directory(files),
+            "select count(*) || ' ' || (select count(*) from pg_indexes where tablename = 'a') from a",
+        );
+        assert_eq!(select(&Postgres::new().migrations(directory.path()), query).unwrap(), expected);
+    }
+}
+
+#[test]
 fn transactions_and_sessions_follow_the_tool() {
     require!(installed());
     let sqlx = directory(&[

@@ -105,7 +105,7 @@ fn earlier_results_are_replaced() {
 }
 
 #[test]
-fn no_other_command_discards_the_rows_of_a_sweep() {
+fn no_command_discards_the_rows_of_a_sweep() {
     let folder = Folder::new("guard-sweep");
     for _ in 0..2 {
         folder.output("sweep small.toml --until +5s --seeds 1 -o swept --json=copy", 0);
@@ -115,6 +115,11 @@ fn no_other_command_discards_the_rows_of_a_sweep() {
     for option in OPTIONS.iter().filter(|option| !option.starts_with("sweep")) {
         assert_refused(&folder, &format!("{option}=swept"), "swept");
     }
+    assert_refused(
+        &folder,
+        "sweep small.toml --until +5s --seeds 1..2 -o more --json=swept",
+        "swept",
+    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod cache;
 mod isolation;
+mod untested;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -144,11 +144,7 @@ fn cache_lets_a_test_go_on_and_a_changed_script_begin_anew() {
     };
     assert_eq!([&first["notes"], &changed["notes"]], [&Value::Array(Vec::new()); 2]);
     let notes = second["notes"].to_string();
-    for part in [
-        "and 1 passed schedule;",
-        "an inherited environment variable",
-        "time ran out after 2 schedules",
-    ] {
+    for part in ["and 1 passed schedule", "time ran out after 2 schedules"] {
         assert!(notes.contains(part), "{notes}");
     }
 }

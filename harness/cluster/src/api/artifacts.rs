@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::net::IpAddr;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use harness_sim::Captured;
@@ -95,7 +96,7 @@ fn names_of_addresses() -> BTreeMap<IpAddr, String> {
     names
 }
 
-/// Each run gets a new directory, so that nothing is overwritten.
+/// Each run gets a new directory, so that nothing is overwritten. It is private, because the packets have passwords.
 fn create_new_directory(parent: &Path, replay: &str) -> io::Result<PathBuf> {
     let test =
         replay.split_once("--exact ").and_then(|(_, rest)| rest.split(' ').next()).unwrap_or("run");
@@ -107,7 +108,7 @@ fn create_new_directory(parent: &Path, replay: &str) -> io::Result<PathBuf> {
     loop {
         number += 1;
         let path = parent.join(format!("{name}.{number}"));
-        match fs::create_dir(&path) {
+        match DirBuilder::new().mode(0o700).create(&path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             result => return result.map(|()| path),
         }

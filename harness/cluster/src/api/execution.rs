@@ -21,6 +21,7 @@ use crate::hosts::launch::{check_settings, start_test_process};
 use crate::hosts::units::units;
 use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
+use crate::model::message::hide;
 use crate::model::naming::{TEST_HOST, process_label, spare_host};
 use crate::model::outcome::{Failure, Reason, Run, Transcript};
 use crate::runner::settings::number_from_env;
@@ -102,6 +103,7 @@ impl Builder {
             }
             let mut trace = injector().map_or_default(|injector| injector.take_trace());
             trace.observed = transcript.observed.clone();
+            trace.leak = harness_sim::posix::footprint::describe(|path| directory.owns(path));
             // The simulator has to outlive the state.
             state::leave();
             let result = match failure {
@@ -220,7 +222,7 @@ fn transcribe(replay: String) -> Transcript {
     logs.drain(..routine.count().saturating_sub(LOGS_BEFORE_A_FAULT));
     if !logs.is_empty() {
         details += "\nlast log lines (set RUST_LOG for more):\n";
-        details.extend(logs.iter().map(|event| format!("{event}\n")));
+        details.extend(logs.iter().map(|event| hide(&format!("{event}\n"))));
     }
     Transcript {
         snapshot,

@@ -23,7 +23,7 @@ pub(crate) struct Sent {
 }
 
 impl Sent {
-    pub fn of(Transfer { event, decoded }: &Transfer) -> Option<Sent> {
+    pub fn of(Transfer { event, decoded, .. }: &Transfer) -> Option<Sent> {
         let message = event.message.as_ref()?;
         let [from, to] = message.flow.map(|address| address.ip());
         let takes_a_link = from != to && !to.is_loopback();
@@ -52,12 +52,12 @@ impl Sent {
         let [from, to] = processes
             .map(|process| units().of(process).map_or(TEST_HOST.to_owned(), |unit| unit.label()));
         let (has_effect, text) = match (action, exchange) {
-            (Action::Cancel, Some(Exchange::Statement { size })) => (
-                world().replace_next(flow, size, cancellation()),
+            (Action::Cancel, Some(Exchange::Statement { start, end })) => (
+                world().replace(flow, start..end, cancellation()),
                 format!("{to} cancels this statement of {from}"),
             ),
-            (Action::EndSession, Some(Exchange::Statement { size })) => (
-                world().replace_next(flow, size, termination()),
+            (Action::EndSession, Some(Exchange::Statement { start, end })) => (
+                world().replace(flow, start..end, termination()),
                 format!("{to} terminates this session of {from}"),
             ),
             (Action::RefuseRequest, _) => (

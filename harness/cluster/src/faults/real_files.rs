@@ -4,7 +4,7 @@
 //! also cannot be killed between two calls. That is harmless for a file that nobody reads, such as a log.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -39,6 +39,12 @@ pub(crate) struct RealFiles {
     spared: RefCell<BTreeMap<PathBuf, String>>,
     /// The files that each process has written, and the directories that it has asked for.
     own: RefCell<BTreeMap<(ProcessId, PathBuf), Own>>,
+    /// The files that have got data.
+    written: RefCell<BTreeSet<PathBuf>>,
+    /// The files that each host has opened for appending.
+    logs: RefCell<BTreeSet<(String, PathBuf)>>,
+    /// The entries of the temporary directory that a host has made, each with its process.
+    temporary: RefCell<BTreeMap<PathBuf, ProcessId>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,12 +112,27 @@ impl RealFiles {
         }
     }
 
-    /// A logger checks the length of the file that it writes, and `create_dir_all` looks at a directory that exists.
-    /// Neither recovers anything.
+    /// Returns whether the caller recovers nothing with this read:
+    ///
+    /// * A lock file is opened whether it exists or not, and is empty.
+    /// * A logger checks the length of the file that it writes, and lists its old ones.
+    /// * `create_dir_all` looks at a directory that exists.
+    /// * A process reads back its temporary file. Disk faults spare the `/tmp` of a real program too.
     fn is_routine(&self, path: &Path, read: FileRead) -> bool {
+        if read == FileRead::ContentIfAny && !self.written.borrow().contains(path) {
+            return true;
+        }
         let Some(unit) = units().caller() else { return false };
-        let own = self.own.borrow().get(&(unit.process().id, path.to_owned())).copied();
-        own.is_some_and(|own| own == Own::Directory || read == FileRead::Status)
+        let process = unit.process().id;
+        let own = self.own.borrow().get(&(process, path.to_owned())).copied();
+        let is_log = || self.logs.borrow().contains(&(unit.host.clone(), path.to_owned()));
+        let is_temporary = |it: &Path| self.temporary.borrow().get(it) == Some(&process);
+        let is_routine = match read {
+            FileRead::Status => own.is_some() || is_log(),
+            FileRead::Listing => own == Some(Own::Directory) || is_log(),
+            FileRead::Content | FileRead::ContentIfAny => own == Some(Own::Directory),
+        };
+        is_routine || path.ancestors().any(is_temporary)
     }
 
     fn spare(&self, path: &Path, explanation: String) {
@@ -147,6 +168,19 @@ impl Observer for RealFiles {
         self.own.borrow_mut().extend(own.map(|own| ((unit.process().id, path.to_owned()), own)));
         if call == (FileCall::MakeDirectory { is_new: false }) {
             return;
+        }
+        match call {
+            FileCall::Write | FileCall::Rename(_) => {
+                _ = self.written.borrow_mut().insert(path.to_owned())
+            }
+            FileCall::Append => {
+                _ = self.logs.borrow_mut().insert((unit.host.clone(), path.to_owned()))
+            }
+            _ => {}
+        }
+        let is_new = matches!(call, FileCall::Create | FileCall::MakeDirectory { .. });
+        if is_new && path.parent() == Some(&std::env::temp_dir()) {
+            self.temporary.borrow_mut().entry(path.to_owned()).or_insert(unit.process().id);
         }
         self.record(&unit.host, call, path);
         let (label, previous) = (unit.label(), self.previous.replace(path.to_owned()));
@@ -192,8 +226,13 @@ impl Observer for RealFiles {
     fn on_file_read(&self, path: &Path, read: FileRead) {
         let spared = self.spared.borrow();
         let itself = spared.get_key_value(path).filter(|_| !self.is_routine(path, read));
-        let is_listing = read == FileRead::Listing;
-        let listed = || spared.iter().find(|(file, _)| is_listing && file.parent() == Some(path));
+        let is_listed = |file: &Path| {
+            let is_directory =
+                self.own.borrow().iter().any(|((_, it), own)| it == file && *own == Own::Directory);
+            file.parent() == Some(path) && (is_directory || !self.is_routine(file, read))
+        };
+        let listed =
+            || spared.iter().find(|(file, _)| read == FileRead::Listing && is_listed(file));
         if let Some((file, explanation)) = itself.or_else(listed) {
             let reader = units().caller().map_or("the test".to_owned(), |unit| unit.label());
             let file = directory().shorten(file);

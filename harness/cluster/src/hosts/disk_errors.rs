@@ -1,32 +1,30 @@
-//! Tells whether faults have failed calls on a host's disk.
+//! Tells whether a disk fault explains why a program gives up.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use harness_sim::{Fault, FaultId, FaultReport};
+use harness_sim::{Fault, FaultReport, ProcessId};
 
+use super::unit::Unit;
 use crate::state::world;
 
-/// How long after the end of a fault its errors still explain an exit. It allows for retries, a clean-up and a pause.
-const AFTERMATH: Duration = Duration::from_secs(60);
+/// How long a failed call explains an exit. It allows for a clean-up. A program that fails later has gone on with a
+/// wrong state.
+const AFTERMATH: Duration = Duration::from_secs(5);
 
 pub(crate) struct DiskErrors {
     host: String,
-    /// The calls that each fault had failed before.
-    earlier: BTreeMap<FaultId, u64>,
+    process: ProcessId,
+    since: Duration,
 }
 
 impl DiskErrors {
-    pub fn from_now(host: &str) -> Self {
-        let earlier = faults_of(host).map(|fault| (fault.id, fault.effects)).collect();
-        DiskErrors { host: host.to_owned(), earlier }
+    pub fn from_now(unit: &Unit) -> Self {
+        DiskErrors { host: unit.host.clone(), process: unit.process().id, since: world().now() }
     }
 
     pub fn are_recent(&self) -> bool {
-        faults_of(&self.host).any(|fault| {
-            fault.effects > self.earlier.get(&fault.id).copied().unwrap_or(0)
-                && fault.until.is_none_or(|end| world().now() <= end + AFTERMATH)
-        })
+        let last = world().last_disk_error(self.process).filter(|at| *at >= self.since);
+        last.is_some_and(|at| world().now() <= at + AFTERMATH || is_broken(&self.host))
     }
 }
 

@@ -127,11 +127,12 @@ async fn run_user_code(main: OnceMain, env: Env) -> Result<(), String> {
     if let Some(unit) = units().caller() {
         variables().list(&unit);
     }
-    let disk_errors = DiskErrors::from_now(&env.identity().machine);
+    let disk_errors = units().caller().map(|unit| DiskErrors::from_now(&unit));
     let Err(error) = LocalSet::new().run_until(main(env)).await else { return Ok(()) };
     let restarts = |unit: Rc<Unit>| {
         // Exiting is the right response to a disk that does not work.
-        unit.has_met_disk_error.set(!unit.is_client() && disk_errors.are_recent());
+        unit.has_met_disk_error
+            .set(!unit.is_client() && disk_errors.is_some_and(|it| it.are_recent()));
         units().restarts(&unit)
     };
     if world().is_caller_dead() || units().caller().is_some_and(restarts) {

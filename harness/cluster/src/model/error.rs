@@ -41,6 +41,10 @@ impl Error {
         self.had_no_effect
     }
 
+    pub(crate) fn with_unknown_effect(self) -> Self {
+        Error { had_no_effect: false, ..self }
+    }
+
     /// Returns the original error's message.
     pub fn message(&self) -> &str {
         &self.message

@@ -90,7 +90,7 @@ pub(crate) fn test_command() -> String {
         command += &format!(" -p {package}");
     }
     if let Some(test) = test_name() {
-        command += &format!(" -- --exact {test}{}", ignored_flag());
+        command += &format!(" -- --exact {}{}", harness_env::shell::quote(&test), ignored_flag());
     }
     command
 }

@@ -18,6 +18,8 @@ pub(crate) type Flow = [SocketAddr; 2];
 pub(crate) struct Transfer {
     pub event: IoEvent,
     pub decoded: Option<Rc<Decoded>>,
+    /// Whether it is on a connection to PostgreSQL that cannot be read.
+    pub hides_sql: bool,
 }
 
 #[derive(Default)]
@@ -63,7 +65,7 @@ impl Conversations {
     /// It has to get every call from the start of the run.
     pub fn follow(&self, event: IoEvent) -> Transfer {
         let Some(message) = event.message.as_ref().filter(|message| !message.is_datagram) else {
-            return Transfer { event, decoded: None };
+            return Transfer { event, decoded: None, hides_sql: false };
         };
         let is_write = event.operation == Operation::Write;
         let sender = if is_write == message.is_client { Sender::Client } else { Sender::Server };
@@ -82,7 +84,7 @@ impl Conversations {
             true => stream.write(message.bytes.len(), decoder.decode(sender, &message.bytes)),
             false => stream.read(message.bytes.len()),
         };
-        Transfer { event, decoded }
+        Transfer { event, decoded, hides_sql: matches!(decoder, Decoder::HiddenPostgres) }
     }
 
     /// `flow` starts at `process`.

@@ -78,6 +78,11 @@ impl Directory {
         self.root.get().is_some()
     }
 
+    /// Like [`contains`](Self::contains), with the subdirectories that have moved.
+    pub fn owns(&self, path: &Path) -> bool {
+        self.contains(path) || self.moved.lock().values().any(|moved| path.starts_with(moved))
+    }
+
     pub fn contains(&self, path: &Path) -> bool {
         self.root.get().is_some_and(|root| path.starts_with(root))
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use harness_sim::posix::unsimulated;
 
+use crate::model::message::hide;
+
 pub(super) const TITLE: &str = "faults and notes";
 pub(super) const SHOWN_ENTRIES: usize = 40;
 /// Without chaos, only the end of the run is of interest.
@@ -16,7 +18,7 @@ pub(super) const LAST_MESSAGES: usize = 10;
 static JOURNAL: OnceLock<File> = OnceLock::new();
 
 pub(super) fn line(at: Duration, text: &str) -> String {
-    format!("{:9.3}s {text}\n", at.as_secs_f64())
+    format!("{:9.3}s {}\n", at.as_secs_f64(), hide(text))
 }
 
 /// Makes this process write its timeline to a file as it happens.

@@ -82,7 +82,7 @@ impl Timeline {
         }
     }
 
-    pub fn record(&self, Transfer { event, decoded }: &Transfer) {
+    pub fn record(&self, Transfer { event, decoded, .. }: &Transfer) {
         let Some(message) = &event.message else { return };
         let messages = &mut *self.messages.borrow_mut();
         let at = world().now();

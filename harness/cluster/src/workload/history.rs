@@ -1,7 +1,7 @@
 //! Runs concurrent clients, and checks the history of their calls.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
 use std::panic::Location;
 use std::rc::Rc;
@@ -11,6 +11,7 @@ use futures_util::future::{FutureExt, LocalBoxFuture, join_all};
 use harness_env::rng::derive;
 use harness_histories::model::{self, BUDGET, Call, Outcome, Verdict};
 use harness_histories::timeline::Moment;
+use harness_sim::watchdog;
 use tokio::time::sleep;
 
 use super::chart::{chart, describe_outcome};
@@ -98,11 +99,22 @@ fn count(place: &str, variant: &str, change: impl FnOnce(&mut CallCounts)) {
     });
 }
 
-/// Returns `Deposit` for `Deposit(5)`, and nothing for a number or a string.
+/// Returns the names in an operation's `Debug` text: `Put` for `(7, Put("a"))`, and nothing for a number or a string.
 fn variant(operation: &impl Debug) -> String {
-    let text = format!("{operation:?}");
-    let name = text.split(|letter: char| !letter.is_alphanumeric()).next();
-    name.filter(|name| name.starts_with(char::is_uppercase)).unwrap_or_default().to_owned()
+    let text =
+        format!("{operation:?}").replace(r"\\", "").replace(r#"\""#, "").replace(r#"'"'"#, "");
+    let code = text.split('"').step_by(2);
+    let mut names = Vec::new();
+    // A character's quotes stay, so that it is no name.
+    for word in code
+        .flat_map(|it| it.split(|letter: char| !letter.is_alphanumeric() && !"_'".contains(letter)))
+    {
+        let is_name = word.starts_with(char::is_uppercase) || ["true", "false"].contains(&word);
+        if is_name && !names.contains(&word) {
+            names.push(word);
+        }
+    }
+    names.join(" ")
 }
 
 impl<Op: Debug, R: Debug> History<'_, Op, R> {
@@ -132,7 +144,8 @@ impl<Op: Debug, R: Debug> History<'_, Op, R> {
     /// and its reply. That property is called *linearizability*. The check also tries orders that never happened,
     /// so `step` must not panic in any state.
     ///
-    /// If the check needs more than a million steps, the test is inconclusive.
+    /// If the check needs more than a million steps, the test is inconclusive. Long histories need
+    /// [`check_each_key`](Self::check_each_key).
     ///
     /// # Errors
     /// No such order exists. The message has a chart of the calls that show it.
@@ -142,27 +155,59 @@ impl<Op: Debug, R: Debug> History<'_, Op, R> {
         Op: PartialEq,
         R: PartialEq,
     {
+        self.check_each_key(|_| (), model, step)
+    }
+
+    /// Like [`check`](Self::check), but checks the calls of each key alone, with a copy of `model`.
+    ///
+    /// That is much faster, and as strict if no operation depends on those with another key.
+    ///
+    /// # Errors
+    /// No order exists for one of the keys.
+    #[track_caller]
+    pub fn check_each_key<K: Ord, M: Clone + Ord>(
+        &self,
+        key: impl Fn(&Op) -> K,
+        model: M,
+        step: impl Fn(&mut M, &Op) -> R,
+    ) -> Result
+    where
+        Op: PartialEq,
+        R: PartialEq,
+    {
         let calls = self.calls.borrow();
-        match model::check(&calls, &model, &|model, operation| step(model, operation), BUDGET) {
-            Verdict::Linearizable => Ok(()),
-            Verdict::NotLinearizable(found) => {
-                let culprit = calls[found.culprit].called;
-                let overlaps = |call: &&Call<_, _>| call.returned().is_none_or(|end| end > culprit);
-                let first = found.shown.iter().map(|index| &calls[*index]).find(overlaps);
-                timeline().mark_race(first.map_or(culprit, |call| call.called).at);
-                Err(Error::from(chart(&calls, &found)))
-            }
-            Verdict::Unknown => {
-                let unknown = calls.iter().filter(|call| call.returned().is_none()).count();
-                report().add_gap(format!(
-                    "the check found no order for {} calls, {unknown} of them with an unknown outcome, and could \
-                     not try all orders. Use fewer operations or clients, read more often, or return \
-                     `Error::no_effect` where you can",
-                    calls.len()
-                ));
-                Ok(())
+        let mut parts = BTreeMap::<K, BTreeSet<usize>>::new();
+        for (index, call) in calls.iter().enumerate() {
+            parts.entry(key(&call.operation)).or_default().insert(index);
+        }
+        let step = |model: &mut M, operation: &Rc<Op>| step(model, operation);
+        for part in parts.into_values() {
+            // The budget ends it.
+            match watchdog::exempt(|| {
+                model::check_part(&calls, part.clone(), &model, &step, BUDGET)
+            }) {
+                Verdict::Linearizable => {}
+                Verdict::NotLinearizable(found) => {
+                    let culprit = calls[found.culprit].called;
+                    let overlaps =
+                        |call: &&Call<_, _>| call.returned().is_none_or(|end| end > culprit);
+                    let first = found.shown.iter().map(|index| &calls[*index]).find(overlaps);
+                    timeline().mark_race(first.map_or(culprit, |call| call.called).at);
+                    return Err(Error::from(chart(&calls, &found)));
+                }
+                Verdict::Unknown => {
+                    let unknown =
+                        part.iter().filter(|index| calls[**index].returned().is_none()).count();
+                    report().add_gap(format!(
+                        "the check found no order for {} calls, {unknown} of them with an unknown outcome, and \
+                         could not try all orders. Use `check_each_key`, use fewer operations or clients, read \
+                         more often, or return `Error::no_effect` where you can",
+                        part.len()
+                    ));
+                }
             }
         }
+        Ok(())
     }
 
     /// Checks that nothing acknowledged is lost, and that nothing is duplicated.
@@ -255,4 +300,14 @@ impl<Op: Debug, R: Debug> Debug for History<'_, Op, R> {
         }
         list.finish()
     }
+}
+
+#[test]
+fn operations_are_grouped_without_numbers_and_strings() {
+    assert_eq!(
+        variant(&(7, Some("A \"B\" \\"), 'C', '"', [Ok::<_, ()>(-1.5), Ok(2.0)])),
+        "Some Ok"
+    );
+    assert_eq!(variant(&(1, true)), "true");
+    assert_eq!(variant(&"Put"), "");
 }

@@ -44,7 +44,15 @@ pub(crate) fn draw<S: Strategy>(name: &str, strategy: S) -> S::Value {
     let rng = &mut Rng::from_key(derive(inputs.seed.unwrap_or(world().seed()), name));
     let seed = [(); 4].map(|()| rng.bits().to_le_bytes()).concat();
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed);
-    let mut tree = match strategy.new_tree(&mut TestRunner::new_with_rng(Config::default(), rng)) {
+    // These are proptest's defaults. Its variables, such as `PROPTEST_CASES`, must not change what a pin means.
+    let limits = Config {
+        cases: 256,
+        max_local_rejects: 65_536,
+        max_global_rejects: 1024,
+        max_flat_map_regens: 1_000_000,
+        ..Config::default()
+    };
+    let mut tree = match strategy.new_tree(&mut TestRunner::new_with_rng(limits, rng)) {
         Ok(tree) => tree,
         Err(reason) => panic!("the strategy of the input {name:?} has no value: {reason}"),
     };

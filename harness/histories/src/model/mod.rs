@@ -12,6 +12,9 @@ use crate::timeline::{Moment, OperationRef, Timeline, twins};
 
 /// The usual budget in steps. An unoptimised build takes a few seconds for it.
 pub const BUDGET: u64 = 1_000_000;
+/// The first search, and the [hasty](Specification::is_hasty) one after it, get the budget divided by these.
+const FIRST_SHARE: u64 = 50;
+const HASTY_SHARE: u64 = 5;
 /// A counterexample has at most this many calls.
 const SHOWN_MAX: usize = 8;
 /// See [`Specification::guess_cost`]. An order is usually refuted by the next few reads.
@@ -85,11 +88,31 @@ pub fn check<M: Clone + Ord, Op: PartialEq, R: PartialEq>(
     calls: &[Call<Op, R>],
     model: &M,
     step: &dyn Fn(&mut M, &Op) -> R,
+    budget: u64,
+) -> Verdict<R> {
+    check_part(calls, (0..calls.len()).collect(), model, step, budget)
+}
+
+/// Like [`check`], for the calls with these indices.
+pub fn check_part<M: Clone + Ord, Op: PartialEq, R: PartialEq>(
+    calls: &[Call<Op, R>],
+    mut kept: BTreeSet<usize>,
+    model: &M,
+    step: &dyn Fn(&mut M, &Op) -> R,
     mut budget: u64,
 ) -> Verdict<R> {
-    let checker = Checker { calls, model, step };
-    let mut kept = BTreeSet::from_iter(0..calls.len());
-    let Refutation { culprit, alternatives, writes } = match checker.refute(&kept, &mut budget) {
+    let checker = Checker { calls, model, step, is_hasty: false };
+    // Most histories need few steps. Of the others, most are correct, and only have many calls that commute.
+    let result = match checker.refute(&kept, &mut (budget / FIRST_SHARE)) {
+        Err(Verdict::Unknown) => match (Checker { is_hasty: true, ..checker })
+            .refute(&kept, &mut (budget / HASTY_SHARE))
+        {
+            Err(Verdict::Linearizable) => return Verdict::Linearizable,
+            _ => checker.refute(&kept, &mut budget),
+        },
+        decided => decided,
+    };
+    let Refutation { culprit, alternatives, writes } = match result {
         Ok(refutation) => refutation,
         Err(verdict) => return verdict,
     };
@@ -119,6 +142,7 @@ struct Checker<'a, M, Op, R> {
     calls: &'a [Call<Op, R>],
     model: &'a M,
     step: &'a dyn Fn(&mut M, &Op) -> R,
+    is_hasty: bool,
 }
 
 struct Refutation<R> {
@@ -195,6 +219,10 @@ impl<M: Clone + Ord, Op, R: PartialEq> Specification for Replay<'_, M, Op, R> {
 
     fn twin(&self, unknown: u32) -> Option<u32> {
         self.twins[unknown as usize]
+    }
+
+    fn is_hasty(&self) -> bool {
+        self.checker.is_hasty
     }
 
     fn guess_cost(&self) -> usize {

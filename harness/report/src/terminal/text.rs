@@ -72,11 +72,15 @@ pub fn paragraph(page: &mut String, first: &str, indent: usize, text: &str) {
 /// Adds a command, wrapped with backslashes.
 pub fn command(page: &mut String, indent: usize, text: &str) {
     // A line break inside quotes would become a part of the argument.
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let (mut quote, mut is_escaped) = (None, false);
     let ends_word = |c: char| {
-        is_quoted ^= c == '\'' && !is_escaped;
-        is_escaped = c == '\\' && !is_quoted;
-        c == ' ' && !is_quoted
+        match quote {
+            _ if is_escaped => {}
+            None => quote = Some(c).filter(|c| matches!(c, '\'' | '"')),
+            Some(_) => _ = quote.take_if(|quote| *quote == c),
+        }
+        is_escaped = c == '\\' && !is_escaped && quote != Some('\'');
+        c == ' ' && quote.is_none()
     };
     let text = escape::terminal(text);
     let lines =

@@ -1,9 +1,9 @@
 //! Implements [`Disk`] with `turmoil-fs`.
 //!
 //! Writes go to the page cache, and `sync` makes them durable. A power loss keeps durable data and
-//! can tear other writes.
+//! can tear other writes. A failed sync [loses](super::unsynced) its data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,9 @@ use async_trait::async_trait;
 use harness_env::disk::{Disk, File, Open};
 use turmoil_fs::shim::std::fs;
 
+use super::unsynced::{Description, Unsynced};
 use crate::model::ids::MachineId;
+use crate::process::program_driver::note_disk_error;
 use crate::state::current::{self, is_driving};
 use crate::state::io_events::{self, Operation, stop_if_interrupted};
 use crate::state::with_state;
@@ -49,6 +51,10 @@ impl SimDisk {
     /// disk may also sync at any time.
     fn freed_names<T: Default>(&self, f: impl FnOnce(&mut BTreeSet<PathBuf>) -> T) -> T {
         with_state(|state| f(&mut state.machines[self.machine].freed_names)).unwrap_or_default()
+    }
+
+    fn unsynced<T: Default>(&self, f: impl FnOnce(&mut BTreeMap<PathBuf, Unsynced>) -> T) -> T {
+        with_state(|state| f(&mut state.machines[self.machine].unsynced)).unwrap_or_default()
     }
 
     fn sync(&self, dir: &Path) -> io::Result<()> {
@@ -100,6 +106,9 @@ async fn call<T>(
         }
         Ok(latency)
     });
+    if let Some(Err(_)) = latency {
+        note_disk_error();
+    }
     let latency = latency.unwrap_or_else(|| Err(io::Error::other("the run is over")))?;
     if !latency.is_zero() {
         tokio::time::sleep(latency).await;
@@ -157,7 +166,11 @@ impl Disk for SimDisk {
                 .open(&path)
         })
         .await?;
-        Ok(Arc::new(SimFile { machine: self.machine, name, file }))
+        let unsynced = self.unsynced(|all| all.entry(path).or_default().clone()).open();
+        if how == Open::Truncate {
+            unsynced.truncate(0);
+        }
+        Ok(Arc::new(SimFile { machine: self.machine, name, file, unsynced }))
     }
 
     async fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -192,6 +205,10 @@ impl Disk for SimDisk {
         let (from, to) = (self.path(from), self.path(to));
         call(self.machine, Call::Grow, || {
             fs::rename(&from, &to)?;
+            self.unsynced(|all| {
+                let moved = all.remove(&from).unwrap_or_default();
+                all.insert(to, moved)
+            });
             self.freed_names(|names| names.insert(from));
             Ok(())
         })
@@ -202,6 +219,7 @@ impl Disk for SimDisk {
         let path = self.path(path);
         call(self.machine, Call::Read, || {
             fs::remove_file(&path)?;
+            self.unsynced(|all| all.remove(&path));
             self.freed_names(|names| names.insert(path));
             Ok(())
         })
@@ -218,6 +236,7 @@ struct SimFile {
     /// The path at which it was opened.
     name: PathBuf,
     file: fs::File,
+    unsynced: Description,
 }
 
 #[async_trait]
@@ -240,15 +259,22 @@ impl File for SimFile {
             !bytes.is_empty() && self.file.metadata().is_ok_and(|file| end <= file.len())
         });
         let kind = if overwrites { Call::Read } else { Call::Grow };
-        call(self.machine, kind, || self.file.write_all_at(bytes, offset)).await
+        call(self.machine, kind, || {
+            self.unsynced.save(&self.file, offset..end)?;
+            self.file.write_all_at(bytes, offset)
+        })
+        .await
     }
 
     async fn set_len(&self, len: u64) -> io::Result<()> {
         let shrinks = fits_on_full_disk(self.machine, || {
             self.file.metadata().is_ok_and(|file| len <= file.len())
         });
-        call(self.machine, if shrinks { Call::Read } else { Call::Grow }, || self.file.set_len(len))
-            .await
+        call(self.machine, if shrinks { Call::Read } else { Call::Grow }, || {
+            self.unsynced.truncate(len);
+            self.file.set_len(len)
+        })
+        .await
     }
 
     async fn len(&self) -> io::Result<u64> {
@@ -256,6 +282,18 @@ impl File for SimFile {
     }
 
     async fn sync(&self) -> io::Result<()> {
-        sync(self.machine, &self.name, || self.file.sync_all()).await
+        let complete = || self.file.sync_all().map(|()| self.unsynced.commit());
+        let result = sync(self.machine, &self.name, complete).await;
+        if let (Err(_), Some(disk)) =
+            (&result, with_state(|it| it.machines[self.machine].fs.clone()))
+        {
+            let _entered = disk.enter();
+            self.unsynced.lose(&self.file)?;
+        }
+        if self.unsynced.take_error() && result.is_ok() {
+            note_disk_error();
+            return Err(io::Error::from_raw_os_error(libc::EIO));
+        }
+        result
     }
 }

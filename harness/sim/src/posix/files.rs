@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::ffi::{FileId, unlock};
-use super::{FileCall, Result, file_times, with_system};
+use super::{FileCall, FileRead, Result, file_times, footprint, joined, with_system};
 use crate::fabric::kernels;
 use crate::model::ids::ProcessId;
 use crate::state::current;
@@ -91,7 +91,33 @@ pub(super) fn announce_write(fd: RawFd) {
         && let Some(path) = path_of(fd)
     {
         announce_change(FileCall::Write, &path);
+    } else if let Some(path) = path_of_regular(fd) {
+        footprint::note_write(id, &path);
+        // Pins do not count the writes through a descriptor that the test has opened.
+        if !discards_change() {
+            with_system(|system| system.on_file_change(FileCall::Write, &path, false));
+        }
     }
+}
+
+/// Reports a read through a descriptor that the caller has not opened itself.
+pub(super) fn announce_read(fd: RawFd) {
+    let is_own = || {
+        let owner = OPENED.with_borrow(|opened| opened.get(&fd).map(|it| it.process));
+        owner.is_some() && owner == current::process()
+    };
+    if role() == Role::Joined {
+        joined::note(joined::Use::Read, || path_of_regular(fd));
+    } else if is_inside()
+        && !on_run_thread(is_own)
+        && let Some(path) = path_of_regular(fd)
+    {
+        with_system(|system| system.on_file_read(&path, FileRead::Content));
+    }
+}
+
+pub(super) fn path_of_regular(fd: RawFd) -> Option<PathBuf> {
+    FileId::is_regular(fd).then(|| path_of(fd))?
 }
 
 /// Lets the director inject a fault before a change.
@@ -127,6 +153,7 @@ pub(super) fn discards_removal(path: &Path) -> bool {
 
 /// Replaces a process's `fsync`. No fault damages real files, so waiting for the disk gains nothing.
 pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
+    joined::note(joined::Use::Sync, || path_of(fd));
     let process = is_inside().then(|| on_run_thread(current::process))??;
     if !discards_change() {
         let path = path_of(fd);
@@ -138,6 +165,7 @@ pub(super) fn sync(fd: RawFd) -> Option<Result<()>> {
 
 pub(super) fn clean_up() {
     file_times::forget();
+    footprint::forget();
     // An unfinished job never closes its files.
     OPENED.take().into_iter().for_each(|(fd, mut file)| file.release(fd));
     for path in LEFT_BEHIND.take() {

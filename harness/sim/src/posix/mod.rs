@@ -18,7 +18,9 @@ pub(crate) mod environment;
 mod ffi;
 mod file_times;
 mod files;
+pub mod footprint;
 pub(crate) mod jobs;
+mod joined;
 mod sharing;
 pub mod socket_abi;
 mod sockets;
@@ -99,6 +101,8 @@ pub trait System {
 pub enum FileCall<'a> {
     /// It creates or truncates the file, or creates a link.
     Create,
+    /// It opens the file for appending, and creates it if necessary.
+    Append,
     /// It writes to the file.
     Write,
     /// It gives the file at this path a new name.
@@ -117,6 +121,8 @@ pub enum FileCall<'a> {
 pub enum FileRead {
     /// Its bytes, or the target of a link.
     Content,
+    /// Its bytes, but not whether it has existed, because the call would create it.
+    ContentIfAny,
     /// Whether it exists, its length and the like.
     Status,
     /// The names in a directory.

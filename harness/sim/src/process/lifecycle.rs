@@ -68,6 +68,8 @@ pub(crate) fn start_process(
             parked: Vec::new(),
             source: Source { random: rng::derive(key, "entropy"), skew: machine.skew },
             refused_call: None,
+            last_disk_error: None,
+            paused_at: Default::default(),
             task_order: None,
             read_sizes: None,
             budgets: None,

@@ -82,6 +82,16 @@ pub fn driver_env(env: &Env, name: &str) -> Env {
     }))
 }
 
+/// Records that a disk fault has failed a call of the current process.
+pub fn note_disk_error() {
+    crate::state::with_state(|state| {
+        let now = state.now();
+        current::process()
+            .and_then(|it| state.process_mut(it))
+            .map(|it| it.last_disk_error = Some(now))
+    });
+}
+
 /// Reports a file operation of the program that is being driven. It can start a fault.
 pub fn report(operation: Operation, file: impl FnOnce() -> Option<PathBuf>) {
     if is_driving()

@@ -227,6 +227,7 @@ pub(crate) fn build(config: &Config) -> Net {
             disk_faults: Default::default(),
             last_disk_use: None,
             freed_names: Default::default(),
+            unsynced: Default::default(),
             cores: vec![start; spec.cores],
             slowness: 1.0,
             skew: 0,

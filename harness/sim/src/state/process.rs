@@ -50,6 +50,9 @@ pub(crate) struct ProcessState {
     pub source: entropy::Source,
     /// The explanation of a [`refused_call`](crate::process::refused_call), which ends the process.
     pub refused_call: Option<String>,
+    /// When a disk fault has last failed one of its calls. Time in which it was paused does not count as time since then.
+    pub last_disk_error: Option<Duration>,
+    pub paused_at: Duration,
     /// Decides which tasks yield, if the process [shuffles them](crate::state::task_order).
     pub task_order: Option<harness_env::Rng>,
     /// Decides how much a read returns, if the process [splits reads](crate::state::task_order).

@@ -176,6 +176,16 @@ pub(crate) fn set_exempt(is_exempt: bool) {
     with_watched(|watched| watched.progress.is_exempt.store(is_exempt, Relaxed));
 }
 
+/// Calls `f`, which may take any time.
+pub fn exempt<T>(f: impl FnOnce() -> T) -> T {
+    set_exempt(true);
+    let result = f();
+    set_exempt(false);
+    // The time so far does not count for the rest of the poll.
+    switch_to(crate::state::current::process());
+    result
+}
+
 /// Calls `f` on the watchdog's thread, which is outside the run. Returns `None` if there is none.
 pub(crate) fn delegate<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (sender, result) = channel();

@@ -64,6 +64,7 @@ enum Kind {
     Bind,
     Cover,
     ReadOnly,
+    View,
     /// With the folder of its upper layer in the store.
     Overlay(PathBuf),
     Freeze,
@@ -112,7 +113,7 @@ impl Root {
                 self.base_steps.push((Kind::Cover, self.store.inner_path(empty), path.to_owned()));
                 return Ok(());
             }
-            Part::Fixed(source) => (Kind::ReadOnly, source, vec![source.clone()]),
+            Part::Fixed(source) => (Kind::View, source, vec![source.clone()]),
             Part::Layer { source, place: lower } => {
                 let layer = self.name.join(self.layers.len().to_string());
                 let upper = self.create_layer(&layer, lower)?;
@@ -390,6 +391,7 @@ impl Root {
                 Kind::Bind => MountKind::Bind,
                 Kind::Cover => MountKind::Cover,
                 Kind::ReadOnly => MountKind::ReadOnly,
+                Kind::View => MountKind::View,
                 Kind::Terminals => MountKind::Terminals,
                 Kind::Freeze => MountKind::Freeze,
                 Kind::Processes => MountKind::Processes,

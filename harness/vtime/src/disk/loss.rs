@@ -33,6 +33,8 @@ pub struct Loss {
     pub zeroed: Vec<PathBuf>,
     /// The creations, renames and removals, the oldest first.
     pub(super) names: Vec<Change>,
+    /// What ext4 does that would have prevented a part of this.
+    pub(super) stricter: Option<&'static str>,
 }
 
 impl Loss {
@@ -46,7 +48,10 @@ impl Loss {
             list(self.names.iter().map(Change::to_string)),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
-        (!parts.is_empty()).then(|| format!("{machine} has lost {}", parts.join("; ")))
+        let note = self
+            .stricter
+            .map_or_default(|it| format!(" (POSIX allows this, but by default ext4 {it})"));
+        (!parts.is_empty()).then(|| format!("{machine} has lost {}{note}", parts.join("; ")))
     }
 
     pub(super) fn paths_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {

@@ -31,6 +31,10 @@ pub(super) struct State {
     pub is_exhausted: bool,
     /// The files whose data a failed sync has dropped, until someone reports them.
     pub dropped: Vec<PathBuf>,
+    /// Their inodes, until their descriptors know.
+    pub failed: Vec<u64>,
+    /// The end of the space that `fallocate` has given to a file.
+    pub allocated: BTreeMap<u64, u64>,
     /// Each [`Flush`] has a clone.
     flushes: Arc<()>,
 }
@@ -55,6 +59,8 @@ impl State {
             now: Moment::default(),
             is_exhausted: false,
             dropped: Vec::new(),
+            failed: Vec::new(),
+            allocated: BTreeMap::new(),
             flushes: Arc::default(),
         }
     }
@@ -108,7 +114,7 @@ impl State {
     }
 
     /// Linux marks the pages of a failed sync as clean, and can evict them at once. A second sync then succeeds
-    /// without them.
+    /// without them. The file keeps its length.
     pub fn fail_sync(&mut self, flush: Flush) -> io::Result<()> {
         let Flush { scope: Scope::Files(parts), _count: count, .. } = flush else { return Ok(()) };
         drop(count);
@@ -122,8 +128,9 @@ impl State {
             let Some(content) = self.contents.remove(inode) else { continue };
             let Some(place) = finder.find(*inode, &content.path) else { continue };
             let unused = &mut fastrand::Rng::with_seed(0);
-            if content.damage(&files::open(&place)?, Damage::Data, unused)? != Lost::Nothing {
+            if content.damage(&files::open(&place)?, Damage::Zeros, unused)? != Lost::Nothing {
                 self.dropped.push(content.path);
+                self.failed.push(*inode);
             }
         }
         Ok(())
@@ -156,7 +163,17 @@ impl State {
             };
             files.push(place.strip_prefix(&self.folders[0]).map_or(content.path, PathBuf::from));
         }
+        let [renamed, synced] = self.names.renames(self.now);
         loss.names = self.names.damage(damage, &mut random)?;
+        let is_undone = |path: &PathBuf| loss.names.iter().any(|it| it.path() == path);
+        let is_damaged = |path: &PathBuf| loss.lost.contains(path) || loss.torn.contains(path);
+        loss.stricter = if synced.iter().any(is_undone) {
+            Some("usually keeps a rename that a sync has followed")
+        } else if renamed.iter().any(|path| is_damaged(path) && !is_undone(path)) {
+            Some("writes a file before a rename replaces another with it")
+        } else {
+            (!loss.zeroed.is_empty()).then_some("writes appended data before the new length")
+        };
         Ok(loss)
     }
 

@@ -1,4 +1,4 @@
-//! The calls on descriptors that only [snapshots](crate::Snapshot) need.
+//! The calls on descriptors that rustix lacks.
 
 use std::ffi::c_long;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -24,6 +24,22 @@ pub(crate) fn is_same_description(one: RawFd, other: RawFd) -> Result<bool, Errn
 pub(crate) fn replace_descriptor(number: RawFd, file: BorrowedFd<'_>) -> Result<(), Errno> {
     // SAFETY: the number stays open, so its owner still closes it exactly once.
     check(unsafe { libc::dup3(file.as_raw_fd(), number, libc::O_CLOEXEC) })
+}
+
+/// From asm-generic/fcntl.h.
+const F_SETSIG: i32 = 10;
+const F_GETSIG: i32 = 11;
+
+/// Returns the signal with which `O_ASYNC` announces input, or 0 for the default.
+pub(crate) fn io_signal(file: BorrowedFd<'_>) -> Result<i32, Errno> {
+    // SAFETY: the arguments are numbers.
+    let signal = unsafe { libc::fcntl(file.as_raw_fd(), F_GETSIG) };
+    check(signal).map(|()| signal)
+}
+
+pub(crate) fn set_io_signal(file: BorrowedFd<'_>, signal: i32) -> Result<(), Errno> {
+    // SAFETY: the arguments are numbers.
+    check(unsafe { libc::fcntl(file.as_raw_fd(), F_SETSIG, signal) })
 }
 
 /// Returns a `signalfd` for a set of signals.

@@ -22,7 +22,9 @@ use rustix::process::Signal;
 
 pub(crate) use copies::has_copies;
 pub(crate) use description::{stat_words, statx_words};
-pub(crate) use descriptors::{is_same_description, replace_descriptor, signal_descriptor, watch};
+pub(crate) use descriptors::{
+    io_signal, is_same_description, replace_descriptor, set_io_signal, signal_descriptor, watch,
+};
 pub(crate) use mapping::Executed;
 pub(crate) use mounts::{
     Mount, MountKind, STORE, create_store, drop_cached_names, renew_processes,

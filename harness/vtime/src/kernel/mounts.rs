@@ -37,9 +37,12 @@ pub(crate) enum MountKind {
     /// The same, unless the target has disappeared.
     Cover,
     ReadOnly,
+    /// The same, unless the source has disappeared.
+    View,
     /// An overlay with these options.
     Overlay(CString),
-    /// The same, or a read-only view if the file system of the source cannot be a layer.
+    /// The same, or a read-only view if the file system of the source cannot be a layer. Nothing, if the source has
+    /// disappeared.
     OverlayOrReadOnly(CString),
     /// Makes all mounts at and below the target read-only.
     Freeze,
@@ -57,14 +60,17 @@ impl Mount {
         let bind = || mount(source, target, c"", libc::MS_BIND | libc::MS_REC, c"");
         let read_only = || bind().and_then(|()| freeze(target));
         let overlay = |options| mount(c"overlay", target, c"overlay", 0, options);
+        // Other programs remove files of the machine at any time.
+        let unless_gone = |error| if error == Errno::NOENT { Ok(()) } else { Err(error) };
         match kind {
             MountKind::Bind => bind(),
-            MountKind::Cover => {
-                bind().or_else(|it| if it == Errno::NOENT { Ok(()) } else { Err(it) })
-            }
+            MountKind::Cover => bind().or_else(unless_gone),
             MountKind::ReadOnly => read_only(),
+            MountKind::View => read_only().or_else(unless_gone),
             MountKind::Overlay(options) => overlay(options),
-            MountKind::OverlayOrReadOnly(options) => overlay(options).or_else(|_| read_only()),
+            MountKind::OverlayOrReadOnly(options) => {
+                overlay(options).or_else(|_| read_only()).or_else(unless_gone)
+            }
             MountKind::Freeze => freeze(target),
             MountKind::Processes => mount_processes(source, target),
             MountKind::Terminals => {

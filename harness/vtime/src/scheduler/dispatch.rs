@@ -72,6 +72,9 @@ impl Scheduler {
             },
             Ok(Effect::Follow(deadline)) => self.follow(index, call, deadline)?,
             Ok(Effect::Park(wait, deadline)) => {
+                if matches!((&wait, deadline), (super::thread::Wait::Descriptors(_), None)) {
+                    self.note_watch(index);
+                }
                 let mut deadline = deadline.map(|it| before.map_or(it, |before| before.min(it)));
                 // A thread that repeats an expired wait for long sleeps a little longer than it has asked for.
                 if deadline.is_some_and(|it| it <= self.clock.elapsed) {

@@ -1,12 +1,15 @@
 //! Notices the [`Incident`]s of a program.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
+
+use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::Scheduler;
 use crate::calls::Call;
 use crate::exit::Exit;
 use crate::incident::Incident;
-use crate::process::Breakpoint;
+use crate::process::{Breakpoint, Process};
 
 /// The length of the instruction `int3`.
 const BREAKPOINT_SIZE: u64 = 1;
@@ -97,11 +100,39 @@ impl Scheduler {
             Some(Exit::Signal(signal)) if Exit::Signal(signal).is_crash() => {
                 self.incidents.push(Incident::Crash { signal, is_first });
             }
-            Some(Exit::Signal(libc::SIGKILL)) if !was_reading && is_first_exiting() => {
+            Some(Exit::Signal(libc::SIGKILL))
+                if !was_reading
+                    && is_first_exiting()
+                    && self.process(index).watches_first != Some(true) =>
+            {
                 self.incidents.push(Incident::Orphan);
             }
             _ => {}
         }
+    }
+
+    /// Notes whether a subprocess that waits for descriptors can read a pipe that the first process holds open. A helper
+    /// such as Python's fork server learns of its parent's end that way, and then ends by itself.
+    pub(super) fn note_watch(&mut self, index: usize) {
+        let pid = self.threads[index].pid;
+        if pid == self.first || self.process(index).watches_first.is_some() {
+            return;
+        }
+        let pipes = |process: &Process, mode| {
+            let own = process.descriptors().filter(|number| *number > libc::STDERR_FILENO);
+            let has_mode = |number: &i32| {
+                process
+                    .descriptor(*number)
+                    .and_then(fcntl_getfl)
+                    .is_ok_and(|it| it & OFlags::ACCMODE == mode)
+            };
+            let paths = own.filter(has_mode).filter_map(|number| process.descriptor_path(number));
+            BTreeSet::from_iter(paths.filter(|path| path.starts_with("pipe:")))
+        };
+        let read = pipes(self.process(index), OFlags::RDONLY);
+        let first = self.processes.get(&self.first).filter(|_| !read.is_empty());
+        let watches = first.is_some_and(|first| !pipes(first, OFlags::WRONLY).is_disjoint(&read));
+        self.processes.get_mut(&pid).expect("a thread has a process").watches_first = Some(watches);
     }
 
     /// Notes the end of a call of `kill`.

@@ -188,7 +188,7 @@ impl Scheduler {
         let result = process.attach(pid, &self.settings.patch, &words);
         process.random = self.streams.execute(&process.command(), self.turns);
         process.replace_counter();
-        if process.break_at_panics() == Some(Panics::Hidden) {
+        if let Some(Panics::Hidden { .. }) = process.break_at_panics() {
             self.incidents.push(Incident::Stripped);
         }
         // The seed of Go's maps and of its `select`.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::loops::Slice;
 use super::spins::Strain;
+use super::syscalls::syncs::Syncing;
 use super::syscalls::{AioWait, Descriptors};
 use crate::clock::is_wall;
-use crate::disk::Synced;
 use crate::kernel::{Notification, Reply, Tracee};
 use crate::task::{Status, Task};
 
@@ -117,7 +117,7 @@ pub(super) enum Wait {
     /// `sigtimedwait` for this set.
     Signals(u64),
     /// A sync, after which the kernel executes the call. No signal ends it.
-    Disk(Synced),
+    Disk(Syncing),
     /// A pause or a trap in a Go program. No signal ends it.
     Point,
     /// `vfork`, until this child has executed a program or ended.

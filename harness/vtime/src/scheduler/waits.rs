@@ -128,7 +128,7 @@ impl Scheduler {
             (_, Cause::Signal | Cause::Timeout) if self.threads[index].written > 0 => {
                 Ok(Reply::Return(std::mem::take(&mut self.threads[index].written) as i64))
             }
-            (Wait::Disk(synced), _) => synced.get().unwrap_or(&Ok(())).map(|()| Reply::Continue),
+            (Wait::Disk(sync), _) => self.end_sync(index, &sync),
             (Wait::Aio(wait), _) => match wait.reap(self.process(index)) {
                 Ok(0) if cause == Cause::Signal => Err(Errno::INTR),
                 result => result.map(Reply::Return),
@@ -201,7 +201,7 @@ impl Scheduler {
 fn woken(parked: &Parked) -> Option<Cause> {
     match &parked.wait {
         Wait::Over(_) => Some(Cause::Ready),
-        Wait::Disk(synced) => synced.get().map(|_| Cause::Ready),
+        Wait::Disk(sync) => sync.synced.get().map(|_| Cause::Ready),
         _ => None,
     }
 }

@@ -55,7 +55,11 @@ fn network_policy_gets_a_warning_even_if_it_is_deleted_later() {
         );
         Manifests::parse(name, policy.as_bytes()).expect("valid")
     });
-    let test = never_ready().0.skip_check("rejected-writes").install_manifests(installed);
+    let test = never_ready()
+        .0
+        .skip_check("rejected-writes")
+        .skip_check("egress")
+        .install_manifests(installed);
     let findings = test.apply(applied.clone()).delete(applied).findings();
     let warnings = findings.coverage.expect("a search").warnings;
     for name in ["installed", "applied"] {

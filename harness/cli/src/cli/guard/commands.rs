@@ -29,11 +29,13 @@ impl<'a> Files<'a> {
             Command::Replay(args) => Files::simulating(&args.scenario, &args.options.set)
                 .writes("--json", &args.json.path)
                 .with_artifacts(args.output.artifacts.as_deref()),
-            Command::Sweep(args) => {
-                Files { is_sweep: true, ..Files::simulating(&args.scenario, &args.options.set) }
-                    .accumulates("--out", &args.out)
-                    .writes("--json", &args.json.path)
+            Command::Sweep(args) => Files {
+                is_sweep: true,
+                merged: std::slice::from_ref(&args.out),
+                ..Files::simulating(&args.scenario, &args.options.set)
             }
+            .accumulates("--out", &args.out)
+            .writes("--json", &args.json.path),
             Command::Verify(args) => Files::simulating(&args.scenario, &args.options.set)
                 .reads(args.against.as_deref().map(value))
                 .writes("--json", &args.json.path),

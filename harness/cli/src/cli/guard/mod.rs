@@ -1,7 +1,7 @@
 //! Keeps output options from replacing the user's files. It runs before a command does any work.
 //!
 //! An output replaces only an empty file, or one with our [`mark`]. It may not be an input of its
-//! command, under any name, and two outputs may not share a file. Only `sweep` may discard a sweep's rows.
+//! command, under any name, and two outputs may not share a file. No output discards a sweep's rows.
 //!
 //! `commands` lists the inputs and outputs of each command.
 
@@ -32,7 +32,7 @@ pub struct Files<'a> {
     reserved: Vec<Reserved>,
     /// Whether the command is `sweep`, whose `--json` result looks like the file that it resumes.
     is_sweep: bool,
-    /// The files whose rows the accumulating output will have.
+    /// The files whose rows the accumulating output will have, and which that result may therefore repeat.
     merged: &'a [PathBuf],
 }
 
@@ -60,7 +60,9 @@ impl Files<'_> {
             let has_rows = |path: &Path| Ok(output.accumulates && sweep::has_rows(path)?);
             check_owner(output.option, output.path, has_rows)?;
             let unreadable = |error| request::unwritable(output.option, output.path, &error);
-            if !self.is_sweep && self.discards_sweep(output).map_err(unreadable)? {
+            if !(self.is_sweep && output.accumulates)
+                && self.discards_sweep(output).map_err(unreadable)?
+            {
                 return Err(refusal(output.option, output.path, "the rows of a sweep"));
             }
         }
@@ -81,7 +83,7 @@ impl Files<'_> {
     /// Whether an output would lose runs from which a sweep can resume.
     fn discards_sweep(&self, output: &Output<'_>) -> io::Result<bool> {
         let mut lost = sweep_runs(output.path)?;
-        if output.accumulates && !lost.is_empty() {
+        if (output.accumulates || self.is_sweep) && !lost.is_empty() {
             // A pipe can be read only once, and the command reports an unreadable file.
             for file in self.merged.iter().filter(|file| file.is_file()) {
                 let kept = sweep_runs(file).unwrap_or_default();

@@ -81,3 +81,13 @@ fn change_of_a_shared_library_empties_the_cache() {
     let options = "--env LD_PRELOAD=$OUT/library.so -- python3 main.py";
     assert_eq!(reuses(options, &steps), [false, true, false]);
 }
+
+#[test]
+#[ignore = "slow"]
+fn change_of_an_inherited_variable_empties_the_cache() {
+    if can_run_python() {
+        let steps =
+            ["export GITHUB_RUN_ID=2", "export RETRY=no", "export RETRY=yes", "unset RETRY"];
+        assert_eq!(reuses("-- python3 -B main.py", &steps), [true, false, false, true]);
+    }
+}

@@ -1,5 +1,6 @@
 //! HTTP/1. A head starts a write, so bodies need no framing.
 
+use super::secrets::show;
 use super::{Decoded, Exchange, Sender, Unreadable, shorten};
 
 /// What a proxy answers when it cannot reach its server, or has lost it.
@@ -46,7 +47,7 @@ pub(super) fn request(bytes: &[u8]) -> Option<Decoded> {
     _ = request.parse(bytes);
     let (method, target, version) = (request.method?, request.path?, request.version?);
     Some(Decoded {
-        text: format!("{} HTTP/1.{version}", shorten(&format!("{method} {target}"), TARGET_MAX)),
+        text: format!("{} HTTP/1.{version}", show(&format!("{method} {target}"), TARGET_MAX)),
         topic: format!("{method} {}", target.split('?').next().unwrap_or_default()),
         ..Decoded::default()
     })

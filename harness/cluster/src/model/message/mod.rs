@@ -6,6 +6,8 @@
 mod http;
 mod postgres;
 mod redis;
+mod replaceable;
+mod secrets;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -13,6 +15,8 @@ mod words;
 
 pub(crate) use self::http::UNAVAILABLE;
 pub(crate) use self::postgres::{cancellation, termination};
+pub(crate) use self::replaceable::Execution;
+pub(crate) use self::secrets::{hide, hide_bytes};
 pub(crate) use self::words::{contains, head, readable_text, stable_words, words};
 
 /// What one write to a connection says.
@@ -27,14 +31,17 @@ pub(crate) struct Decoded {
     /// Whether it only logs in, or prepares or closes a statement.
     pub is_setup: bool,
     pub exchange: Option<Exchange>,
+    /// Its SQL statements, apart from transaction control.
+    pub executions: Vec<Execution>,
 }
 
-/// A message that an error can take the place of, because nothing else is under way on its connection.
+/// A message that an error can take the place of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exchange {
-    /// The first `size` bytes are a whole request to PostgreSQL.
+    /// A request to PostgreSQL, by its place among all bytes that the client has sent.
     Statement {
-        size: usize,
+        start: u64,
+        end: u64,
     },
     HttpRequest,
     HttpResponse,
@@ -53,6 +60,8 @@ pub(crate) enum Decoder {
     New,
     Http(http::Connection),
     Postgres(Box<postgres::Session>),
+    /// It has become [`Unreadable`].
+    HiddenPostgres,
     Redis,
     Unknown,
 }
@@ -76,10 +85,11 @@ impl Decoder {
             Decoder::Http(connection) => connection.decode(sender, bytes),
             Decoder::Postgres(session) => session.decode(sender, bytes).map(Some),
             Decoder::Redis => Ok(redis::decode(sender, bytes)),
-            Decoder::New | Decoder::Unknown => Ok(None),
+            Decoder::New | Decoder::HiddenPostgres | Decoder::Unknown => Ok(None),
         };
         decoded.unwrap_or_else(|Unreadable| {
-            *self = Decoder::Unknown;
+            let was_postgres = matches!(self, Decoder::Postgres(_));
+            *self = if was_postgres { Decoder::HiddenPostgres } else { Decoder::Unknown };
             None
         })
     }

@@ -12,20 +12,15 @@ use pgwire::messages::{
     SslNegotiationMetaMessage as Negotiation,
 };
 
+use super::replaceable::{Finder, Kind, skip_comments};
+use super::secrets::{self, show};
 use super::{Decoded, Exchange, Sender, Unreadable, shorten, values};
 
-/// A session with a larger message is not decoded any further.
-const MESSAGE_MAX: usize = 4 << 20;
-/// A larger request could fill the connection's window while it is discarded.
-const REPLACED_MAX: usize = 16 << 10;
 const SQL_MAX: usize = 100;
 const TEXT_MAX: usize = 200;
 const SHOWN_ROWS: usize = 3;
 /// The first half of the codes that ask for encryption or a cancellation.
 const SPECIAL_REQUEST: [u8; 2] = 1234_u16.to_be_bytes();
-/// An error in these leaves a transaction in another state than an error in an ordinary statement.
-const TRANSACTION_CONTROL: [&str; 9] =
-    ["abort", "begin", "commit", "end", "prepare", "release", "rollback", "savepoint", "start"];
 
 /// Returns a request that the server cancels. A statement takes no virtual time, so a cancellation from another
 /// connection would never meet one. The answer is the same as if the replaced request had been cancelled at its
@@ -63,8 +58,10 @@ pub(crate) struct Session {
     /// That of the latest `Bind`. Clients execute a portal before they bind another.
     portal: Portal,
     awaited: VecDeque<Awaited>,
-    /// Whether the client has sent requests that no `Sync` has ended yet.
-    is_unsynced: bool,
+    /// The number of bytes that the client has sent.
+    sent: u64,
+    /// Whether the server skips all requests until the client sends a `Sync`.
+    is_skipping: bool,
     /// `None` until the client has logged in.
     status: Option<TransactionStatus>,
 }
@@ -74,8 +71,12 @@ type Name = Option<String>;
 #[derive(Default)]
 struct Statement {
     sql: String,
+    /// Whether it names a secret, which any parameter could then be.
+    has_secret: bool,
     parameter_types: Vec<u32>,
     column_types: Vec<u32>,
+    /// Whether each column has the name of a secret.
+    secret_columns: Vec<bool>,
 }
 
 #[derive(Clone, Default)]
@@ -88,6 +89,8 @@ struct Portal {
 /// What the server has yet to send.
 enum Awaited {
     EncryptionAnswer,
+    /// The end of a `Parse` or a `Bind`.
+    Completion,
     Description(Name),
     Rows(Portal),
     Ready,
@@ -109,9 +112,6 @@ impl Session {
     }
 
     pub(super) fn decode(&mut self, sender: Sender, bytes: &[u8]) -> Result<Decoded, Unreadable> {
-        if self.requests.len().max(self.replies.len()) > MESSAGE_MAX {
-            return Err(Unreadable);
-        }
         match sender {
             Sender::Client => self.decode_requests(bytes),
             Sender::Server => self.decode_replies(bytes),
@@ -119,30 +119,45 @@ impl Session {
     }
 
     fn decode_requests(&mut self, bytes: &[u8]) -> Result<Decoded, Unreadable> {
-        let mut line = Line::default();
-        let mut is_alone = self.requests.is_empty()
-            && self.awaited.is_empty()
-            && !self.is_unsynced
-            && self.status.is_some_and(|status| status != TransactionStatus::Error)
-            && matches!(bytes, [b'Q' | b'P' | b'B', ..]);
-        let mut exchange = None;
+        let (mut line, mut finder) = (Line::default(), Finder::default());
+        let (first, is_idle) = (self.sent, self.awaited.is_empty());
+        self.sent += bytes.len() as u64;
         self.requests.extend_from_slice(bytes);
+        let mut start = self.sent - self.requests.len() as u64;
         while let Some(request) =
             Frontend::decode(&mut self.requests, &self.context).map_err(|_| Unreadable)?
         {
-            self.on_request(request, &mut line);
-            if !self.is_unsynced && std::mem::take(&mut is_alone) {
-                let size = bytes.len() - self.requests.len();
-                let is_ordinary = line.topics.first().is_some_and(|sql| !controls_transaction(sql));
-                exchange =
-                    (is_ordinary && size <= REPLACED_MAX).then_some(Exchange::Statement { size });
+            let end = self.sent - self.requests.len() as u64;
+            let is_query = matches!(request, Frontend::Query(_));
+            let opens = is_query || matches!(request, Frontend::Parse(_) | Frontend::Bind(_));
+            // The server may have read what an earlier write has sent.
+            if opens && start >= first && (finder.has_begun || self.will_execute()) {
+                finder.open(start);
             }
+            let (closes, count) =
+                (is_query || matches!(request, Frontend::Sync(_)), line.topics.len());
+            self.on_request(request, &mut line);
+            if let Some(sql) = line.topics.get(count) {
+                finder.execute(Kind::of(sql), show(skip_comments(sql), SQL_MAX), is_idle);
+            }
+            if closes {
+                finder.close(end);
+            }
+            start = end;
         }
-        Ok(Decoded { executes: !line.topics.is_empty(), exchange, ..line.finish() })
+        let exchange = finder.found.map(|it| Exchange::Statement { start: it.start, end: it.end });
+        let executes = !line.topics.is_empty();
+        Ok(Decoded { executes, exchange, executions: finder.executions, ..line.finish() })
+    }
+
+    /// Returns whether no request so far can make the server skip the next one.
+    fn will_execute(&self) -> bool {
+        !self.is_skipping
+            && self.awaited.back().is_none_or(|last| matches!(last, Awaited::Ready))
+            && self.status.is_some_and(|status| status != TransactionStatus::Error)
     }
 
     fn on_request(&mut self, request: Frontend, line: &mut Line) {
-        self.is_unsynced |= request.is_extended_query();
         match request {
             Frontend::SslNegotiation(Negotiation::None) => {
                 self.context.awaiting_frontend_ssl = false
@@ -157,25 +172,30 @@ impl Session {
             Frontend::Terminate(_) => line.setup = "log out".to_owned(),
             Frontend::Query(query) => {
                 line.add(&query.query, "");
-                self.is_unsynced = false;
                 self.awaited.push_back(Awaited::Ready);
             }
             Frontend::Sync(_) => {
-                self.is_unsynced = false;
+                self.is_skipping = false;
                 self.awaited.push_back(Awaited::Ready);
             }
             Frontend::Parse(parse) => {
-                line.setup = format!("prepare {}", shorten(&parse.query, SQL_MAX));
+                line.setup = format!("prepare {}", show(&parse.query, SQL_MAX));
                 let (sql, parameter_types) = (parse.query, parse.type_oids);
-                let statement = Statement { sql, parameter_types, column_types: Vec::new() };
+                let has_secret = secrets::is_mentioned(sql.as_bytes());
+                let statement =
+                    Statement { sql, has_secret, parameter_types, ..Statement::default() };
                 self.statements.insert(parse.name, statement);
+                self.awaited.push_back(Awaited::Completion);
             }
             Frontend::Bind(bind) => {
                 let statement = self.statements.get(&bind.statement_name);
                 let types = statement.map_or(&[][..], |it| &it.parameter_types);
                 let parameters = Vec::from_iter(bind.parameters.iter().map(Option::as_deref));
+                let is_secret = statement.is_some_and(|it| it.has_secret);
+                let formats = &bind.parameter_format_codes;
+                self.awaited.push_back(Awaited::Completion);
                 self.portal = Portal {
-                    parameters: values::list(&parameters, types, &bind.parameter_format_codes),
+                    parameters: values::list(&parameters, types, formats, &|_| is_secret),
                     statement: bind.statement_name,
                     column_formats: bind.result_column_format_codes,
                 };
@@ -222,12 +242,29 @@ impl Session {
                 self.statements.entry(name.clone()).or_default().parameter_types =
                     description.types;
             }
-            (Backend::RowDescription(description), Some(Awaited::Description(name))) => {
-                let types = description.fields.iter().map(|field| field.type_id);
-                self.statements.entry(name.clone()).or_default().column_types = types.collect();
-                self.awaited.pop_front();
+            (Backend::RowDescription(description), awaited) => {
+                // A simple query takes the place of the unnamed statement.
+                let name = match awaited {
+                    Some(Awaited::Description(name)) => name.clone(),
+                    _ => None,
+                };
+                self.awaited.pop_front_if(|it| matches!(it, Awaited::Description(_)));
+                let (statement, fields) =
+                    (self.statements.entry(name).or_default(), description.fields);
+                statement.column_types = fields.iter().map(|field| field.type_id).collect();
+                statement.secret_columns = fields
+                    .iter()
+                    .map(|field| secrets::is_mentioned(field.name.as_bytes()))
+                    .collect();
             }
-            (Backend::NoData(_), Some(Awaited::Description(_)))
+            // The server ignores the `Sync` behind the `Execute`, and the client sends another after the data.
+            (Backend::CopyInResponse(_), Some(Awaited::Rows(_))) => {
+                if let Some(Awaited::Ready) = self.awaited.get(1) {
+                    self.awaited.remove(1);
+                }
+            }
+            (Backend::ParseComplete(_) | Backend::BindComplete(_), Some(Awaited::Completion))
+            | (Backend::NoData(_), Some(Awaited::Description(_)))
             | (
                 Backend::EmptyQueryResponse(_) | Backend::PortalSuspended(_),
                 Some(Awaited::Rows(_)),
@@ -244,9 +281,16 @@ impl Session {
                 } else {
                     &Portal::default()
                 };
-                let types =
-                    self.statements.get(&portal.statement).map_or(&[][..], |it| &it.column_types);
-                let row = values::list(&values::split(&row.data), types, &portal.column_formats);
+                let statement = self.statements.get(&portal.statement);
+                let types = statement.map_or(&[][..], |it| &it.column_types);
+                let is_secret =
+                    |index| statement.is_some_and(|it| it.secret_columns.get(index) == Some(&true));
+                let row = values::list(
+                    &values::split(&row.data),
+                    types,
+                    &portal.column_formats,
+                    &is_secret,
+                );
                 line.rows.push(format!("({row})"));
             }
             (Backend::CommandComplete(complete), awaited) => {
@@ -257,9 +301,10 @@ impl Session {
                 line.add(&complete.tag, &rows);
             }
             (Backend::ErrorResponse(error), _) => {
+                self.is_skipping = !self.awaited.iter().any(|it| matches!(it, Awaited::Ready));
                 let field =
                     |code| error.fields.iter().find(|it| it.0 == code).map_or("", |it| &*it.1);
-                let message = format!(": {}", shorten(field(b'M'), SQL_MAX));
+                let message = format!(": {}", show(field(b'M'), SQL_MAX));
                 line.add(&format!("{} {}", field(b'S'), field(b'C')), &message);
             }
             (Backend::NotificationResponse(notification), _) => {
@@ -278,7 +323,7 @@ impl Session {
 
 impl Line {
     fn add(&mut self, topic: &str, values: &str) {
-        self.texts.push(shorten(topic, SQL_MAX) + values);
+        self.texts.push(show(topic, SQL_MAX) + values);
         self.topics.push(topic.to_owned());
     }
 
@@ -291,13 +336,4 @@ impl Line {
         };
         Decoded { text, topic, is_setup, ..Decoded::default() }
     }
-}
-
-/// A statement that does not start with a word counts too, because a block comment could hide one.
-fn controls_transaction(sql: &str) -> bool {
-    let mut lines =
-        sql.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("--"));
-    let line = lines.next().unwrap_or_default();
-    let word = line.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default();
-    word.is_empty() || TRANSACTION_CONTROL.iter().any(|control| control.eq_ignore_ascii_case(word))
 }

@@ -6,6 +6,7 @@
 use redis_protocol::resp3::decode::complete;
 use redis_protocol::resp3::types::{OwnedFrame, Resp3Frame};
 
+use super::secrets::{HIDDEN, is_harmless, is_mentioned};
 use super::values::printable;
 use super::{Decoded, Sender, shorten};
 
@@ -23,6 +24,8 @@ pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
     let mut open = Vec::<usize>::new();
     // A command is an array, but reads better without brackets.
     let [opening, closing] = if sender == Sender::Client { ["", ""] } else { ["[", "]"] };
+    // The values of this command or reply so far.
+    let mut earlier = Vec::new();
     while !bytes.is_empty() && text.len() <= TEXT_MAX {
         let Some((item, size)) = next_item(bytes) else {
             text += if text.is_empty() { return None } else { "…" };
@@ -30,7 +33,10 @@ pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
         };
         bytes = &bytes[size..];
         match item {
-            Item::Value(value) => text += &value,
+            Item::Value(value) => {
+                text += if is_secret(&earlier, &value) { HIDDEN } else { &value };
+                earlier.push(value);
+            }
             Item::Array(0) => text += "[]",
             Item::Array(length) => {
                 text += opening;
@@ -42,6 +48,9 @@ pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
             text += closing;
         }
         open.last_mut().into_iter().for_each(|missing| *missing -= 1);
+        if open.is_empty() {
+            earlier.clear();
+        }
         text += if open.is_empty() { "; " } else { " " };
     }
     let text = shorten(text.trim_end_matches("; "), TEXT_MAX);
@@ -51,6 +60,18 @@ pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
     };
     let is_setup = sender == Sender::Client && text.split("; ").all(is_setup);
     Some(Decoded { topic: text.clone(), text, is_setup, ..Decoded::default() })
+}
+
+/// Finds the arguments of `AUTH`, also within `HELLO` and `MIGRATE`, a password of `ACL SETUSER`, and a field's value.
+fn is_secret(earlier: &[String], value: &str) -> bool {
+    let is_in = |words: &[String], name| words.iter().any(|word| word.eq_ignore_ascii_case(name));
+    let (command, last_two) =
+        (&earlier[..earlier.len().min(1)], &earlier[earlier.len().saturating_sub(2)..]);
+    let takes_password = ["AUTH", "HELLO", "MIGRATE"].into_iter().any(|name| is_in(command, name));
+    takes_password && (is_in(last_two, "AUTH") || is_in(last_two, "AUTH2"))
+        || is_in(command, "ACL") && value.starts_with(['>', '<'])
+        || earlier.last().is_some_and(|name| is_mentioned(name.as_bytes()))
+            && !is_harmless(value.as_bytes())
 }
 
 enum Item {

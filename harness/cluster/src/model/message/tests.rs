@@ -34,31 +34,101 @@ fn cached_statement_shows_its_sql_parameters_and_rows() {
     let prepare = [frame(b'P', b"s\0select\n $1\0\0\0"), frame(b'D', b"Ss\0"), sync()];
     assert_eq!(text(Client, &prepare), "prepare select $1");
     let column = b"\0\x01n\0\0\0\0\0\0\0\0\0\0\x17\0\x04\xff\xff\xff\xff\0\0";
-    let described = [frame(b't', b"\0\x01\0\0\0\x17"), frame(b'T', column), ready()];
+    let described =
+        [frame(b'1', b""), frame(b't', b"\0\x01\0\0\0\x17"), frame(b'T', column), ready()];
     assert_eq!(text(Server, &described), "");
     let bind = frame(b'B', b"\0s\0\0\x01\0\x01\0\x01\0\0\0\x04\0\0\0\x09\0\x01\0\x01");
     assert_eq!(text(Client, &[bind, frame(b'E', &[0; 5]), sync()]), "select $1 [9]");
+    assert_eq!(text(Server, &[frame(b'2', b"")]), "");
     let rows = [frame(b'D', b"\0\x01\0\0\0\x04\0\0\0\x09"), frame(b'C', b"SELECT 1\0"), ready()];
     assert_eq!(text(Server, &rows), "SELECT 1 (9)");
     let error = frame(b'E', b"SERROR\0VERROR\0C40001\0Mcould not serialize\0\0");
     assert_eq!(text(Server, &[error]), "ERROR 40001: could not serialize");
 }
 
-#[test]
-fn error_replaces_only_an_ordinary_statement_that_is_alone() {
-    let query = |sql: &str| frame(b'Q', format!("{sql}\0").as_bytes());
-    let exchange =
-        |decoder: &mut Decoder, sql| decoder.decode(Client, &query(sql)).unwrap().exchange;
-    let mut decoder = session(b"T");
-    assert_eq!(
-        exchange(&mut decoder, "-- name: A\nselect 1"),
-        Some(Exchange::Statement { size: 25 })
-    );
-    assert_eq!(exchange(&mut decoder, "select 2"), None);
-    assert_eq!(exchange(&mut session(b"E"), "select 1"), None);
-    for sql in ["COMMIT", " rollback;", "/* a */ commit", ""] {
-        assert_eq!(exchange(&mut session(b"T"), sql), None, "{sql}");
+/// Returns requests such as `P:select 1,B,E,S`.
+fn requests(text: &str) -> Vec<Vec<u8>> {
+    let request = |item: &str| match item.split_once(':').unwrap_or((item, "")) {
+        ("Q", sql) => frame(b'Q', format!("{sql}\0").as_bytes()),
+        ("P", sql) => frame(b'P', format!("\0{sql}\0\0\0").as_bytes()),
+        ("B", _) => frame(b'B', &[0; 8]),
+        ("E", _) => frame(b'E', &[0; 5]),
+        ("C", _) => frame(b'C', b"Ss\0"),
+        (kind, _) => frame(kind.as_bytes()[0], b""),
+    };
+    text.split(',').map(request).collect()
+}
+
+/// Returns the requests of a write that an error would replace.
+fn replaced(decoder: &mut Decoder, sent: &mut u64, text: &str) -> String {
+    let requests = requests(text);
+    let exchange = decoder.decode(Client, &requests.concat()).unwrap().exchange;
+    let mut items = Vec::new();
+    for (item, request) in text.split(',').zip(requests) {
+        if let Some(Exchange::Statement { start, end }) = exchange {
+            items.extend((start..end).contains(sent).then_some(item));
+        }
+        *sent += request.len() as u64;
     }
+    items.join(",")
+}
+
+#[test]
+fn error_replaces_the_first_ordinary_statement_and_the_rest_of_its_batch() {
+    for (write, expected) in [
+        ("Q:-- name: A\nselect 1", "Q:-- name: A\nselect 1"),
+        ("Q:/* a /* b */ commit */ (select 1)", "Q:/* a /* b */ commit */ (select 1)"),
+        ("Q:begin; delete", "Q:begin; delete"),
+        ("Q:BEGIN,P:a,B,E,S", "P:a,B,E,S"),
+        ("P:BEGIN,B,E,P:a,B,E,P:commit,B,E,S,Q:b", "P:a,B,E,P:commit,B,E,S"),
+        ("C,S,P:a,S,B,E,S", "B,E,S"),
+        // The savepoint can fail, and the server would then skip the replacement and wait for the `Sync`.
+        ("P:savepoint s,B,E,P:a,B,E,S", ""),
+        ("P:a,B,E,H", ""),
+        ("Q:COMMIT,Q: rollback;,Q:/* a */ commit,Q:begin; -- b,Q:", ""),
+    ] {
+        assert_eq!(replaced(&mut session(b"T"), &mut (STARTUP.len() as u64), write), expected);
+    }
+    assert_eq!(replaced(&mut session(b"E"), &mut (STARTUP.len() as u64), "Q:a"), "");
+}
+
+#[test]
+fn earlier_requests_keep_an_error_away_only_if_they_can_make_the_server_skip() {
+    let error = || frame(b'E', b"SERROR\0C42601\0Mno\0\0");
+    let copy = vec![frame(b'1', b""), frame(b'2', b""), frame(b'G', &[0; 3])];
+    let copied = vec![frame(b'C', b"COPY 1\0"), frame(b'Z', b"I")];
+    let large = format!("Q:{}", "a".repeat(5 << 20));
+    for (earlier, expected) in [
+        (vec![("P:a,H", vec![frame(b'1', b"")])], "B,E,S"),
+        (vec![("P:a,H", vec![])], ""),
+        (vec![("P:a,H", vec![error()])], ""),
+        (vec![("P:a,S", vec![])], "B,E,S"),
+        (vec![("P:copy,B,E,S", copy), ("d,c,S", copied)], "B,E,S"),
+        (vec![("P:a,S", vec![]), (&large, vec![])], "B,E,S"),
+    ] {
+        let (decoder, sent) = (&mut session(b"I"), &mut (STARTUP.len() as u64));
+        for (write, replies) in earlier {
+            for piece in requests(write).concat().chunks(1 << 16) {
+                decoder.decode(Client, piece).unwrap();
+                *sent += piece.len() as u64;
+            }
+            decoder.decode(Server, &replies.concat()).unwrap();
+        }
+        assert_eq!(replaced(decoder, sent, "B,E,S"), expected);
+    }
+}
+
+#[test]
+fn secret_parameters_and_columns_are_hidden() {
+    let mut decoder = session(b"I");
+    let mut text =
+        |sender, frames: &[Vec<u8>]| decoder.decode(sender, &frames.concat()).unwrap().text;
+    let bind = frame(b'B', b"\0\0\0\0\0\x02\0\0\0\x01x\0\0\0\x017\0\0");
+    let write = [requests("P:set password = $1 + $2"), vec![bind], requests("E,S")].concat();
+    assert_eq!(text(Client, &write), "set password = $1 + $2 [***, 7]");
+    let columns = [&b"\0\x02id\0"[..], &[0; 18], b"api_token\0", &[0; 18]].concat();
+    let row = frame(b'D', b"\0\x02\0\0\0\x01a\0\0\0\x01b");
+    assert_eq!(text(Server, &[frame(b'T', &columns), row]), "(a, ***)");
 }
 
 #[test]
@@ -77,6 +147,9 @@ fn redis_shows_arguments_and_replies() {
             "SET $5 café; EXEC",
         ),
         (Client, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$90000\r\nabc", "SET k …"),
+        (Client, "*2\r\n+auth\r\n+a\r\n*2\r\n+GET\r\n+b\r\n", "auth ***; GET b"),
+        (Client, "*6\r\n+HELLO\r\n+3\r\n+AUTH\r\n+a\r\n+b\r\n+c\r\n", "HELLO 3 AUTH *** *** c"),
+        (Server, "*4\r\n+password\r\n+a\r\n+auth\r\n+b\r\n", "[password *** auth b]"),
         (Server, "*0\r\n", "[]"),
         (Server, "*2\r\n*2\r\n:1\r\n$-1\r\n+OK\r\n", "[[1 nil] OK]"),
         (Server, "%1\r\n+a\r\n#t\r\n_\r\n", "[a true]; nil"),
@@ -113,6 +186,12 @@ fn writes() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 5000, ..ProptestConfig::default() })]
+
+    #[test]
+    fn hiding_accepts_any_text(text in "(token|AUTH|://|[ =:'\"@\\\\é1a]){0,12}") {
+        prop_assert!(!hide(&("password='sesame' ".to_owned() + &text)).contains("sesame"));
+        prop_assert!(hide(&text) == text || hide(&text).contains("***"));
+    }
 
     #[test]
     fn any_traffic_gives_a_short_line_or_none(

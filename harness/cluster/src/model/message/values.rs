@@ -3,6 +3,7 @@
 use bytes::Buf;
 use jiff::Timestamp;
 
+use super::secrets::{HIDDEN, is_harmless, show};
 use super::shorten;
 
 const VALUE_MAX: usize = 40;
@@ -29,7 +30,7 @@ const ARRAYS: [u32; 6] = [1005, 1007, 1009, 1015, 1016, 2951];
 /// Returns text as one short line, and the size of anything else.
 pub(super) fn printable(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => shorten(text, VALUE_MAX),
+        Ok(text) if !text.contains('\0') => show(text, VALUE_MAX),
         _ => size(bytes),
     }
 }
@@ -39,19 +40,25 @@ fn size(bytes: &[u8]) -> String {
 }
 
 /// Lists values. `formats` are those of a `Bind` message: none for text, one for all, or one for each.
-pub(super) fn list(values: &[Option<&[u8]>], types: &[u32], formats: &[i16]) -> String {
-    let show = |(index, value): (usize, &Option<&[u8]>)| {
+pub(super) fn list(
+    values: &[Option<&[u8]>],
+    types: &[u32],
+    formats: &[i16],
+    is_secret: &dyn Fn(usize) -> bool,
+) -> String {
+    let text = |(index, value): (usize, &Option<&[u8]>)| {
         let is_binary = formats.get(index).or(formats.first()) == Some(&1);
-        match *value {
-            _ if index == SHOWN_VALUES => "…".to_owned(),
+        let text = match *value {
+            _ if index == SHOWN_VALUES => return "…".to_owned(),
             None => "null".to_owned(),
             Some(bytes) if is_binary => {
                 types.get(index).and_then(|id| binary(*id, bytes)).unwrap_or_else(|| size(bytes))
             }
             Some(bytes) => printable(bytes),
-        }
+        };
+        if is_secret(index) && !is_harmless(text.as_bytes()) { HIDDEN.to_owned() } else { text }
     };
-    Vec::from_iter(values.iter().enumerate().take(SHOWN_VALUES + 1).map(show)).join(", ")
+    Vec::from_iter(values.iter().enumerate().take(SHOWN_VALUES + 1).map(text)).join(", ")
 }
 
 /// Splits the values of a row or an array, each of which follows its length.
@@ -83,7 +90,7 @@ fn binary(type_id: u32, mut bytes: &[u8]) -> Option<String> {
             let [dimensions, _has_nulls, element] = [(); 3].map(|()| bytes.try_get_u32().ok());
             let element = element.filter(|element| !ARRAYS.contains(element))?;
             let elements = split(bytes.get(8 * usize::try_from(dimensions?).ok()?..)?);
-            format!("{{{}}}", list(&elements, &vec![element; elements.len()], &[1]))
+            format!("{{{}}}", list(&elements, &vec![element; elements.len()], &[1], &|_| false))
         }
         _ => return None,
     })
@@ -122,6 +129,6 @@ fn binary_values_are_shown_as_psql_would() {
         (INT4, b"abcd", "1633837924"),
         (600, &[0; 16], "(16 bytes)"),
     ] {
-        assert_eq!(list(&[Some(bytes)], &[type_id], &[1]), text);
+        assert_eq!(list(&[Some(bytes)], &[type_id], &[1], &|_| false), text);
     }
 }

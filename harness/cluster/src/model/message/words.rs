@@ -1,6 +1,6 @@
 //! Finds the words in a message of any protocol.
 
-use super::shorten;
+use super::secrets::show;
 
 const TEXT_MAX: usize = 64;
 /// Users' pins count the messages that have their words in this many bytes, so it never changes.
@@ -34,7 +34,7 @@ pub(crate) fn readable_text(head: &[u8]) -> String {
             |piece: &&[u8]| piece.windows(3).any(|bytes| bytes.iter().all(u8::is_ascii_alphabetic));
         head.split(|byte| !is_text(byte)).filter(has_word).collect()
     };
-    shorten(&String::from_utf8_lossy(&pieces.join(&b' ')), TEXT_MAX)
+    show(&String::from_utf8_lossy(&pieces.join(&b' ')), TEXT_MAX)
 }
 
 /// Returns the readable words of a message.

@@ -3,7 +3,9 @@
 //! A *cold* run starts at the beginning of the test, and defines the result. A *warm* run is a copy of its job's
 //! [origin](crate::search::shared::origin). Only a warm run that passes is used:
 //!
-//! * An origin first repeats the baseline, which has to equal the cold one.
+//! * An origin first repeats the baseline, which has to equal the cold one. It does so again from time to time, which
+//!   shows state that its runs pass on to each other.
+//! * A warm run that leaves a real file behind is the last one.
 //! * A warm run that fails, is inconclusive or crashes is repeated cold, and the two have to be equal.
 //! * After a difference or an obstacle, all runs are cold.
 
@@ -22,6 +24,9 @@ use crate::model::schedule::Schedule;
 use crate::runner::settings::{WarmStarts, jobs};
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::origin::{self, Order, Reply};
+
+/// An origin repeats the baseline after its first other run, and then after this many.
+const CHECK_INTERVAL: usize = 64;
 
 pub(super) struct Pool {
     jobs: Vec<Job>,
@@ -56,10 +61,12 @@ struct Job {
 struct Origin {
     process: Process,
     stream: UnixStream,
+    /// The number of its orders so far.
+    orders: usize,
 }
 
 enum Step {
-    /// A new origin repeats the baseline.
+    /// An origin repeats the baseline.
     Check,
     Warm,
     /// With the warm run that it confirms.
@@ -245,10 +252,14 @@ impl Job {
 
     fn start_warm(&mut self, run: &Run<'_>, baseline: &Schedule) -> io::Result<()> {
         let check = Order { schedule: baseline.clone(), detail: Detail::RESULT };
-        let (origin, step, order) = match (self.origin.take(), &self.order) {
+        let (mut origin, step, order) = match (self.origin.take(), &self.order) {
+            (Some(origin), _) if origin.orders % CHECK_INTERVAL == 2 => {
+                (origin, Step::Check, &check)
+            }
             (Some(origin), Some((_, order))) => (origin, Step::Warm, order),
             _ => (Origin::start(&self.stem, run, &check)?, Step::Check, &check),
         };
+        origin.orders += 1;
         // If the origin has ended, the end of its stream shows that.
         _ = origin::send(&origin.stream, order);
         self.origin = Some(origin);
@@ -260,7 +271,10 @@ impl Job {
     fn finish_warm(&mut self) -> io::Result<Result<Trial, String>> {
         let origin = self.origin.take().expect("it has made the run");
         Ok(match origin::receive::<Reply>(&origin.stream) {
-            Ok(Ok(())) => Ok(self.origin.insert(origin).process.take_result()?),
+            Ok(Ok(())) => {
+                let trial = self.origin.insert(origin).process.take_result()?;
+                trial.trace.leak.clone().map_or(Ok(trial), Err)
+            }
             Ok(Err(reason)) => Err(reason),
             Err(_) => match origin.process.finish(false)? {
                 trial if trial.has_crashed() => Ok(trial),
@@ -279,7 +293,7 @@ impl Origin {
             origin::become_origin(_other);
             run(&baseline.schedule, baseline.detail)
         })?;
-        Ok(Origin { process, stream })
+        Ok(Origin { process, stream, orders: 0 })
     }
 }
 

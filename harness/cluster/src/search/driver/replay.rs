@@ -1,5 +1,7 @@
 //! The command that repeats one run of a search.
 
+use harness_env::shell::quote;
+
 use super::isolation;
 use crate::model::schedule::Schedule;
 use crate::runner::settings::{number_from_env, test_command};
@@ -22,8 +24,7 @@ impl Replay {
         } else {
             String::new()
         };
-        // Names of hosts and Kubernetes objects contain no quotes.
-        format!("{search}ANATOMY_SCHEDULE='{}' {}", schedule.one_line(), self.test)
+        format!("{search}ANATOMY_SCHEDULE={} {}", quote(&schedule.one_line()), self.test)
     }
 
     #[track_caller]

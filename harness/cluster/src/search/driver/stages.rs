@@ -220,6 +220,11 @@ impl Searcher<'_> {
         summary.baseline = first.trace.counts;
         summary.ineffective = baselines.iter().flat_map(|it| it.trace.allowances.clone()).collect();
         summary.untried = baselines.iter().flat_map(|it| it.trace.offered.clone()).collect();
+        let statements = baselines.iter().flat_map(|it| &it.trace.statements);
+        let is_reached =
+            |sql| baselines.iter().any(|it| it.trace.statements.get(sql) == Some(&true));
+        summary.unreached =
+            statements.map(|(sql, _)| sql).filter(|sql| !is_reached(*sql)).cloned().collect();
 
         let has_points = !first.trace.points.is_empty();
         let share = if has_points { Stage::Variations.percent() } else { ONLY_VARIATIONS };

@@ -13,6 +13,8 @@ use crate::model::schedule::Schedule;
 use crate::runner::settings::Shard;
 use crate::search::shared::trace::{Allowance, Counts};
 
+const STATEMENTS_SHOWN: usize = 20;
+
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -37,6 +39,8 @@ pub struct Search {
     pub(super) ineffective: BTreeSet<Allowance>,
     /// Those that could have had one, but did not get a run.
     pub(super) untried: BTreeSet<Allowance>,
+    /// The statements that `DatabaseError` cannot fail.
+    pub(super) unreached: BTreeSet<String>,
     pub(super) is_out_of_time: bool,
     pub(super) tally: Tally,
     /// The runs that have started from a snapshot.
@@ -123,6 +127,11 @@ impl Search {
         }
         for (target, kinds) in kinds {
             lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
+        }
+        let unreached = self.unreached.iter().take(STATEMENTS_SHOWN);
+        lines.extend(unreached.map(|sql| format!("left out: DatabaseError for {sql}")));
+        if let more @ 1.. = self.unreached.len().saturating_sub(STATEMENTS_SHOWN) {
+            lines.push(format!("left out: DatabaseError for {more} more statements"));
         }
         if self.baseline.async_changes > 0 {
             lines.push(format!(

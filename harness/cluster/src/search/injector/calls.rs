@@ -6,7 +6,7 @@ use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Message, Operation};
 
 use crate::hosts::units::units;
-use crate::model::message::{Decoded, head, words};
+use crate::model::message::{Decoded, head, hide_bytes, words};
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Moment};
 use crate::search::shared::counter::Counter;
@@ -104,7 +104,8 @@ impl Observed<'_> {
             return self.file.as_ref().map_or_default(|file| format!(" ({file})"));
         };
         let size = message.bytes.len();
-        match words(self.content().map_or(&[], |it| it.head)).join(" ").as_str() {
+        match words(&hide_bytes(head(self.content().map_or(&[], |it| it.head)))).join(" ").as_str()
+        {
             "" => format!(" (size {size})"),
             words => format!(" (size {size}, words \"{words}\")"),
         }
@@ -112,7 +113,7 @@ impl Observed<'_> {
 }
 
 /// Returns the topic of a message, or else its first bytes.
-pub(super) fn content(Transfer { event, decoded }: &Transfer) -> Option<Content<'_>> {
+pub(super) fn content(Transfer { event, decoded, .. }: &Transfer) -> Option<Content<'_>> {
     let bytes = &event.message.as_ref()?.bytes;
     let head = decoded.as_ref().map_or(head(bytes), |decoded| decoded.topic.as_bytes());
     Some(Content { size: bytes.len(), head })

@@ -12,6 +12,7 @@ use crate::faults::messages::Sent;
 use crate::faults::victim::{Request, Victim};
 use crate::hosts::units::units;
 use crate::model::kinds::Action;
+use crate::model::message::Execution;
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::search::shared::durations::Durations;
@@ -26,6 +27,7 @@ const BASELINE_POINTS_MIN: usize = 2000;
 const RECOVERY_POINTS_MAX: usize = 100;
 /// When a program does something new, this many calls before it count as new too.
 const CAUSING_CALLS: usize = 3;
+const HIDDEN_STATEMENTS: &str = "those on a connection with TLS or with unknown messages";
 
 #[derive(Default)]
 pub(super) struct Recorder {
@@ -38,6 +40,8 @@ pub(super) struct Recorder {
     message_points: Vec<Point>,
     victims: BTreeMap<String, Usage>,
     counts: Counts,
+    /// See [`Trace::statements`].
+    statements: BTreeMap<String, bool>,
 }
 
 struct Usage {
@@ -125,6 +129,16 @@ impl Recorder {
         let Some(sent) = observed.transfer.and_then(Sent::of).filter(|_| is_wanted) else { return };
         let (message, content) = observed.message().zip(observed.content()).expect("it was sent");
         let mut actions = allowed_actions(exposures);
+        if actions.contains(&Action::Cancel) {
+            for Execution { sql, is_reached } in
+                observed.decoded().iter().flat_map(|it| &it.executions)
+            {
+                *self.statements.entry(sql.clone()).or_default() |= is_reached;
+            }
+            if observed.transfer.is_some_and(|it| it.hides_sql) {
+                self.statements.insert(HIDDEN_STATEMENTS.to_owned(), false);
+            }
+        }
         actions
             .retain(|action| sent.allows(*action) && !senders.iter().any(|it| it.allows(*action)));
         if actions.is_empty() {
@@ -213,7 +227,16 @@ impl Recorder {
 
     /// Moves the points into `trace`. `start` is the time at which chaos began.
     pub fn finish(self, start: Duration, trace: &mut Trace) {
-        let Recorder { mut points, message_points, victims, mut counts, is_baseline, .. } = self;
+        let Recorder {
+            mut points,
+            message_points,
+            victims,
+            mut counts,
+            is_baseline,
+            statements,
+            ..
+        } = self;
+        trace.statements = statements;
         let reaches =
             BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(usage))));
         for point in &mut points {

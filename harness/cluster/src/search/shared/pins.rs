@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::message::{Decoded, contains, head, stable_words};
+use crate::model::message::{Decoded, contains, head, hide_bytes, stable_words};
 use crate::model::schedule::{Fault, Moment, WordsIn, fits_file_name};
 
 /// What tells the call at which a fault has started from the earlier ones of its kind.
@@ -97,8 +97,8 @@ pub(crate) struct Words {
 impl Words {
     pub fn new(message: &Heard, earlier: &[Heard]) -> Self {
         let place = if message.executes { WordsIn::Sql } else { WordsIn::Bytes };
-        let mut words =
-            stable_words(message.topic.as_ref().map_or(&message.head, String::as_bytes));
+        let text = message.topic.as_ref().map_or(&message.head[..], String::as_bytes);
+        let mut words = stable_words(&hide_bytes(text));
         // A topic can also have words of ours.
         words.retain(|word| message.has(place, word));
         let mask = |message: &Heard| {

@@ -1,6 +1,6 @@
 //! What a run tells the search.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use harness_sim::Digest;
@@ -58,6 +58,10 @@ pub(crate) struct Trace {
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
     pub(crate) points: Vec<Point>,
     pub(crate) counts: Counts,
+    /// The SQL that a baseline has sent where `DatabaseError` is allowed, and whether that could ever fail it.
+    pub(crate) statements: BTreeMap<String, bool>,
+    /// Why a later copy of the same snapshot could see something that this run has left.
+    pub(crate) leak: Option<String>,
     pub(crate) observed: Observed,
     /// `None` unless a program was running at the first `chaos` call. Without one, a snapshot would save little.
     pub(crate) beginning: Option<Beginning>,

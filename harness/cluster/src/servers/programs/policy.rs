@@ -45,7 +45,7 @@ impl<'a> Policy<'a> {
     ) -> Self {
         Policy {
             owner: unit.label(),
-            disk_errors: DiskErrors::from_now(&unit.host),
+            disk_errors: DiskErrors::from_now(unit),
             unit: SendWrapper::new(unit.clone()),
             program,
             purpose,
@@ -97,7 +97,7 @@ impl<'a> Policy<'a> {
 
     fn report(&self, crash: &Crash) {
         let message = match crash.cause {
-            Cause::Panic(_) => crash.describe(&self.owner),
+            Cause::Panic(_) | Cause::Exception(_) => crash.describe(&self.owner),
             _ => format!("{}: {}", self.owner, crash.describe(&self.program.command.name)),
         };
         fail(Reason { message, location: crash.cause.location().map(str::to_owned) });

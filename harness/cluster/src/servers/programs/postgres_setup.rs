@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use harness_programs::{Executable, Spec};
 
 use super::Program;
-use super::migrations::{self, REMEDY};
+use super::migrations::{self, Query, REMEDY};
 
 /// Where the user's commands reach the server. Not every driver can use a Unix socket.
 pub(super) const HOST: &str = "127.0.0.1";
@@ -107,7 +107,8 @@ impl Setup<'_> {
                     let mut words = vec!["sql".to_owned()];
                     for migration in migrations::read(directory)? {
                         let file = format!("{DIRECTORY}/{number}/{}", migration.file);
-                        shell = shell.file(&file, send_unchanged(&migration.queries));
+                        shell = shell
+                            .file(&file, String::from_iter(migration.queries.iter().map(script)));
                         words.push(format!("--file={file}"));
                     }
                     or_fail(quote(words), &format!("if your tool accepts this, {REMEDY}"))
@@ -120,13 +121,16 @@ impl Setup<'_> {
     }
 }
 
-/// Returns a psql script that sends each text as one simple query.
-///
-/// psql would split a plain script and interpret `\` and `:`, and an argument holds only 128 KiB.
-fn send_unchanged(queries: &[String]) -> String {
-    let escape = |text: &str| text.replace('\\', r"\\").replace('\'', "''").replace('\n', r"\n");
-    let literals = Vec::from_iter(queries.iter().map(|query| format!("E'{}'", escape(query))));
-    format!("select {} \\gexec\n", literals.join(", "))
+/// Returns the lines with which psql sends a query.
+fn script(query: &Query) -> String {
+    match query {
+        // psql would split a plain script and interpret `\` and `:`, and an argument holds only 128 KiB.
+        Query::Whole(sql) => {
+            let escaped = sql.replace('\\', r"\\").replace('\'', "''").replace('\n', r"\n");
+            format!("select E'{escaped}' \\gexec\n")
+        }
+        Query::Split(sql) => format!("{sql}\n;\n"),
+    }
 }
 
 /// Gives the shell what a program needs, and returns the line that runs it.

@@ -75,6 +75,9 @@ impl Paused {
         if posix::has_changed_files() {
             return Err("the test or a host has changed a real file");
         }
+        if posix::footprint::has_helpers() {
+            return Err(posix::footprint::HELPERS);
+        }
         Ok(Copyable { paused: self, _quiet })
     }
 }

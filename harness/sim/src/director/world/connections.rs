@@ -2,6 +2,7 @@
 //! [`Message::flow`](crate::io_events::Message::flow).
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::time::Instant;
@@ -38,12 +39,18 @@ impl World {
         wake_driver();
     }
 
-    /// Lets the receiver of a flow read `bytes` in place of the next `size` bytes that reach it. Returns whether it
-    /// has the connection.
-    pub fn replace_next(&self, [sender, receiver]: Flow, size: usize, bytes: Vec<u8>) -> bool {
-        let replacement = Some(Box::new(Replacement { size, bytes }));
-        let slot = open_side([receiver, sender]).map(|(_, slot)| slot);
-        slot.and_then(|slot| slot.with_connection(|it| it.replacement = replacement)).is_some()
+    /// Lets the receiver of a flow read `bytes` in place of a part of the stream. Returns whether it has the connection,
+    /// and has yet to get that part.
+    pub fn replace(&self, [sender, receiver]: Flow, part: Range<u64>, bytes: Vec<u8>) -> bool {
+        let Some((_, slot)) = open_side([receiver, sender]) else { return false };
+        let is_replaced = slot.with_connection(|it| {
+            let is_possible = it.replacement.is_none() && it.received <= part.start;
+            if is_possible {
+                it.replacement = Some(Box::new(Replacement { part, bytes }));
+            }
+            is_possible
+        });
+        is_replaced == Some(true)
     }
 
     /// Does what a proxy can: the sender of a flow reads `answer` and then the end of the data, and the receiver gets

@@ -117,6 +117,7 @@ impl World {
         with_run(|state| {
             let index = state.machine(machine);
             state.machines[index].fs.crash();
+            state.machines[index].unsynced.clear();
         });
         wake_driver();
     }
@@ -147,6 +148,7 @@ impl World {
             let key = rng::derive_n(disk_key(seed, &machine.name), machine.boot);
             machine.fs = empty_disk(key);
             machine.freed_names.clear();
+            machine.unsynced.clear();
         });
     }
 

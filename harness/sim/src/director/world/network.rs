@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use turmoil_net::NetstatState::{SynReceived, SynSent};
+use turmoil_net::NetstatState::{Established, SynReceived, SynSent};
 use turmoil_net::TcpFlags;
 
 use super::World;
@@ -91,7 +91,10 @@ impl World {
     pub fn reset_connections_within(&self, a: &str, b: &str, scope: &Scope) -> usize {
         let is_handshake = |ends: Ends| matches!(ends.state(), Some(SynSent | SynReceived));
         let mut all = self.connections_within(a, b, scope);
-        all.retain(|ends| !is_handshake(*ends) && !with_run(|state| state.is_local(*ends)));
+        // A client's `connect` returns before the server has got the last packet of the handshake.
+        let is_made =
+            |ends: Ends| !is_handshake(ends) || ends.reversed().state() == Some(Established);
+        all.retain(|ends| is_made(*ends) && !with_run(|state| state.is_local(*ends)));
         for ends in &all {
             for side in [*ends, ends.reversed()] {
                 let reset = TcpFlags { rst: true, ..TcpFlags::default() };

@@ -1,5 +1,7 @@
 //! Starts, signals and inspects processes.
 
+use std::time::Duration;
+
 use std::future::Future;
 use std::net::IpAddr;
 
@@ -94,11 +96,13 @@ impl World {
     /// Pauses a process (`SIGSTOP`). Its kernel still acknowledges packets.
     pub fn pause(&self, process: &Process) {
         jobs::note_stop(process.id);
+        let now = self.now();
         with_run(|state| {
             if let Some(process) = state.process_mut(process.id)
                 && process.run_state == RunState::Running
             {
                 process.run_state = RunState::Paused;
+                process.paused_at = now;
                 let (machine, name) = (process.machine, process.name.clone());
                 state.record_state(machine, &name, ComponentState::Paused);
             }
@@ -112,11 +116,19 @@ impl World {
         })
     }
 
+    /// Returns when a disk fault has last failed a call of a process. Its pauses since then move that moment.
+    pub fn last_disk_error(&self, process: ProcessId) -> Option<Duration> {
+        with_run(|state| state.process(process)?.last_disk_error)
+    }
+
     /// Resumes a paused process (`SIGCONT`).
     pub fn resume(&self, process: &Process) {
+        let now = self.now();
         let parked = with_run(|state| match state.process_mut(process.id) {
             Some(process) if process.run_state == RunState::Paused => {
                 process.run_state = RunState::Running;
+                process.last_disk_error =
+                    process.last_disk_error.map(|at| at + (now - process.paused_at));
                 let parked = std::mem::take(&mut process.parked);
                 let (machine, name) = (process.machine, process.name.clone());
                 state.record_state(machine, &name, ComponentState::Running);

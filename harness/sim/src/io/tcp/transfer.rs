@@ -82,8 +82,11 @@ impl Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.replacement.is_some() {
-            ready!(self.poll_replace(cx));
+        if self.replacement.is_some()
+            && self.poll_replace(cx).is_pending()
+            && self.unread.is_empty()
+        {
+            return Poll::Pending;
         }
         if !self.unread.is_empty() {
             let n = self.unread.len().min(buf.remaining());
@@ -99,6 +102,7 @@ impl Connection {
             let mut all = ReadBuf::new(scratch);
             ready!(Pin::new(stream.get()).poll_read(cx, &mut all))?;
             let all = all.filled();
+            self.received += all.len() as u64;
             let (now, later) = all.split_at(all.len().min(buf.remaining()));
             buf.put_slice(now);
             // Assigning an empty `Bytes` costs more than the rest of this function.
@@ -114,19 +118,25 @@ impl Connection {
         read.map_err(|error| self.report_once(error))
     }
 
-    /// Discards the replaced bytes, and then makes their replacement readable.
+    /// Reads up to the end of the replaced part, and puts the replacement in its place.
     #[cold]
     fn poll_replace(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        while let (Some(replacement), Some(stream)) = (&mut self.replacement, &mut self.stream) {
-            let mut discarded = vec![0; replacement.size];
-            let mut discarded = ReadBuf::new(&mut discarded);
+        while let (Some(replacement), Some(stream)) = (&self.replacement, &mut self.stream) {
+            let mut read = vec![0; READ_CHUNK.min((replacement.part.end - self.received) as usize)];
+            let mut read = ReadBuf::new(&mut read);
             // The caller's read gets the same error.
-            _ = ready!(Pin::new(stream.get()).poll_read(cx, &mut discarded));
-            replacement.size -= discarded.filled().len();
-            if replacement.size == 0 {
-                self.unread = [&self.unread[..], &replacement.bytes].concat().into();
+            _ = ready!(Pin::new(stream.get()).poll_read(cx, &mut read));
+            let read = read.filled();
+            if read.len() >= READ_CHUNK / 2 {
+                wake_driver();
             }
-            if replacement.size == 0 || discarded.filled().is_empty() {
+            let kept =
+                read.len().min(replacement.part.start.saturating_sub(self.received) as usize);
+            self.received += read.len() as u64;
+            let is_done = self.received == replacement.part.end;
+            let added = if is_done { &replacement.bytes[..] } else { &[] };
+            self.unread = [&self.unread[..], &read[..kept], added].concat().into();
+            if is_done || read.is_empty() {
                 break;
             }
         }

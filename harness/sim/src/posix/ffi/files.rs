@@ -7,15 +7,16 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use libc::{AT_FDCWD, O_ACCMODE, O_CLOEXEC, O_CREAT, O_TMPFILE, O_TRUNC};
+use libc::{AT_FDCWD, O_ACCMODE, O_APPEND, O_CLOEXEC, O_CREAT, O_EXCL, O_TMPFILE, O_TRUNC};
 
 use super::stamps::revise_statx;
 use super::{count, status};
 use crate::posix::files::{
-    announce_change, announce_write, discards_change, discards_removal, is_late_flush, path_of,
-    sync, track,
+    announce_change, announce_read, announce_write, discards_change, discards_removal,
+    is_late_flush, path_of, path_of_regular, sync, track,
 };
-use crate::posix::{FileCall, FileRead, file_times, with_system};
+use crate::posix::joined::{self, Use};
+use crate::posix::{FileCall, FileRead, file_times, footprint, with_system};
 use crate::thread::chance;
 use crate::thread::role::{is_inside, unsimulated};
 
@@ -42,6 +43,11 @@ overrides! {
         // The descriptor can be a duplicate, or come from the test.
         (is_inside() && operation != libc::LOCK_UN).then(|| track(fd))?;
         discards_change().then_some(0)
+    }
+
+    fn pread64(fd: c_int, to: *mut c_void, room: usize, offset: i64) -> isize {
+        announce_read(fd);
+        None
     }
 
     fn pwrite64(fd: c_int, data: *const c_void, size: usize, offset: i64) -> isize {
@@ -74,10 +80,11 @@ overrides! {
     }
 
     fn chmod(path: Name, mode: c_uint) -> c_int {
-        change(path, |path| chmod::real(path, mode))
+        alter(AT_FDCWD, path, |path| chmod::real(path, mode))
     }
 
     fn rename(from: Name, to: Name) -> c_int {
+        joined::note_rename(|| [from, to].map(|it| absolute(AT_FDCWD, CStr::from_ptr(it))));
         let from = locate(from)?;
         announce_rename([(AT_FDCWD, &from), (AT_FDCWD, &locate(to)?)]);
         change(to, |to| rename::real(from.as_ptr(), to))
@@ -168,6 +175,7 @@ pub(super) fn absolute(directory: c_int, path: &CStr) -> PathBuf {
 pub(super) fn announce_rename(names: [(c_int, &CStr); 2]) {
     let [from, to] = names.map(|(directory, path)| absolute(directory, path));
     announce_change(FileCall::Rename(&from), &to);
+    footprint::note_rename(&from, &to);
     [from, to].iter().for_each(|path| note_new_names(path));
 }
 
@@ -190,10 +198,15 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
         chance::note();
     }
     let is_read = flags & O_ACCMODE != libc::O_WRONLY && flags & O_TRUNC == 0;
-    let path =
-        if is_read { locate_read(directory, path, FileRead::Content) } else { locate(path) }?;
+    let read = if flags & (O_CREAT | O_EXCL) == O_CREAT {
+        FileRead::ContentIfAny
+    } else {
+        FileRead::Content
+    };
+    let path = if is_read { locate_read(directory, path, read) } else { locate(path) }?;
     let changed = (flags & (O_CREAT | O_TRUNC) != 0).then(|| absolute(directory, &path));
-    changed.as_ref().inspect(|path| announce_change(FileCall::Create, path));
+    let call = if flags & O_APPEND == 0 { FileCall::Create } else { FileCall::Append };
+    changed.as_ref().inspect(|path| announce_change(call, path));
     let created = changed.filter(|path| FileId::at(path).is_none());
     if flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0 && discards_change() {
         let flags = flags & (O_ACCMODE | O_CLOEXEC);
@@ -202,7 +215,15 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
     let fd = openat::real(directory, path.as_ptr(), flags, mode);
     if fd >= 0 {
         track(fd);
+        // A mapping can change the file too. An unnamed file ends with its descriptor.
+        if flags & O_ACCMODE != 0 && FileId::is_regular(fd) {
+            FileId::of(fd).into_iter().for_each(footprint::note_open);
+            if created.is_none() {
+                footprint::note_change(&absolute(directory, &path));
+            }
+        }
         if let Some(path) = created {
+            footprint::note_creation(&path);
             FileId::of(fd).into_iter().for_each(file_times::note_creation);
             note_new_names(&path);
         } else if flags & O_TRUNC != 0 {
@@ -210,6 +231,18 @@ unsafe fn open_file(directory: c_int, path: Name, flags: c_int, mode: c_uint) ->
         }
     }
     Some(fd)
+}
+
+/// Makes a call that changes a file that exists.
+pub(super) unsafe fn alter(
+    directory: c_int,
+    path: Name,
+    real: impl FnOnce(Name) -> c_int,
+) -> Option<c_int> {
+    change(path, |path| {
+        footprint::note_change(&absolute(directory, CStr::from_ptr(path)));
+        real(path)
+    })
 }
 
 pub(super) unsafe fn change(path: Name, real: impl FnOnce(Name) -> c_int) -> Option<c_int> {
@@ -223,6 +256,7 @@ unsafe fn make_directory(directory: c_int, path: Name, mode: c_uint) -> Option<c
         let result = mkdirat::real(directory, path, mode);
         let (is_new, error) = (result == 0, *libc::__errno_location());
         if is_new {
+            footprint::note_creation(&whole);
             FileId::at(&whole).into_iter().for_each(file_times::note_creation);
             note_new_names(&whole);
         }
@@ -241,6 +275,7 @@ pub(super) unsafe fn make_link(
         let result = real(path);
         if result == 0 {
             let whole = absolute(directory, CStr::from_ptr(path));
+            footprint::note_creation(&whole);
             with_system(|system| system.on_file_change(FileCall::Create, &whole, false));
         }
         result
@@ -253,12 +288,19 @@ unsafe fn remove(directory: c_int, path: Name, flags: c_int) -> Option<c_int> {
     announce_change(FileCall::Remove, &whole);
     note_new_names(&whole);
     let is_discarded = discards_removal(as_path(&path));
-    Some(if is_discarded { 0 } else { unlinkat::real(directory, path.as_ptr(), flags) })
+    let result = if is_discarded { 0 } else { unlinkat::real(directory, path.as_ptr(), flags) };
+    if result == 0 && !is_discarded {
+        footprint::note_removal(&whole);
+    }
+    Some(result)
 }
 
 #[inline(always)]
 pub(super) fn discard_write(fd: RawFd, size: impl FnOnce() -> usize) -> Option<isize> {
-    if !is_inside() || fd <= libc::STDERR_FILENO {
+    if fd <= libc::STDERR_FILENO {
+        return None;
+    } else if !is_inside() {
+        joined::note(Use::Write, || path_of_regular(fd));
         return None;
     }
     announce_write(fd);
@@ -278,12 +320,21 @@ impl FileId {
     }
 
     pub fn of(fd: RawFd) -> Option<Self> {
-        // SAFETY: all zeros are a valid `stat`, and the call writes only to it.
-        unsafe {
-            let mut stat: libc::stat = std::mem::zeroed();
-            (libc::fstat(fd, &raw mut stat) == 0)
-                .then_some(FileId { device: stat.st_dev, inode: stat.st_ino })
-        }
+        status_of(fd).map(|it| FileId { device: it.st_dev, inode: it.st_ino })
+    }
+
+    /// Returns whether a descriptor is that of a regular file with a name.
+    pub fn is_regular(fd: RawFd) -> bool {
+        status_of(fd)
+            .is_some_and(|it| it.st_mode & libc::S_IFMT == libc::S_IFREG && it.st_nlink > 0)
+    }
+}
+
+fn status_of(fd: RawFd) -> Option<libc::stat> {
+    // SAFETY: all zeros are a valid `stat`, and the call writes only to it.
+    unsafe {
+        let mut stat: libc::stat = std::mem::zeroed();
+        (libc::fstat(fd, &raw mut stat) == 0).then_some(stat)
     }
 }
 

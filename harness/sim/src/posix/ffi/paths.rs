@@ -5,11 +5,11 @@ use std::sync::Once;
 
 use libc::{AT_FDCWD, AT_SYMLINK_NOFOLLOW, O_CREAT, O_TRUNC, O_WRONLY};
 
-use super::files::{Name, absolute, change, locate, locate_read, make_link};
+use super::files::{Name, absolute, alter, change, locate, locate_read, make_link};
 use super::last_error;
 use super::stamps::revise_stat;
 use crate::posix::files::discards_change;
-use crate::posix::{FileCall, FileRead, with_system};
+use crate::posix::{FileCall, FileRead, footprint, with_system};
 
 overrides! {
     fn access(path: Name, mode: c_int) -> c_int {
@@ -92,19 +92,19 @@ overrides! {
     }
 
     fn remove(path: Name) -> c_int {
-        change(path, |path| remove::real(path))
+        alter(AT_FDCWD, path, |path| remove::real(path))
     }
 
     fn truncate(path: Name, length: i64) -> c_int {
-        change(path, |path| truncate::real(path, length))
+        alter(AT_FDCWD, path, |path| truncate::real(path, length))
     }
 
     fn truncate64(path: Name, length: i64) -> c_int {
-        change(path, |path| truncate::real(path, length))
+        alter(AT_FDCWD, path, |path| truncate::real(path, length))
     }
 
     fn utimensat(directory: c_int, path: Name, times: *const libc::timespec, flags: c_int) -> c_int {
-        change(path, |path| utimensat::real(directory, path, times, flags))
+        alter(directory, path, |path| utimensat::real(directory, path, times, flags))
     }
 
     fn link(from: Name, to: Name) -> c_int {
@@ -117,11 +117,11 @@ overrides! {
     }
 
     fn fchmodat(directory: c_int, path: Name, mode: c_uint, flags: c_int) -> c_int {
-        change(path, |path| fchmodat::real(directory, path, mode, flags))
+        alter(directory, path, |path| fchmodat::real(directory, path, mode, flags))
     }
 
     fn chown(path: Name, user: c_uint, group: c_uint) -> c_int {
-        change(path, |path| chown::real(path, user, group))
+        alter(AT_FDCWD, path, |path| chown::real(path, user, group))
     }
 
     fn creat(path: Name, mode: c_uint) -> c_int {
@@ -169,6 +169,7 @@ unsafe fn fill_template<T>(
     let mut real = locate(template)?.to_bytes_with_nul().to_vec();
     let real_start = real.strip_suffix(ENDING)?.len();
     let result = create(real.as_mut_ptr().cast());
+    footprint::note_creation(&absolute(AT_FDCWD, CStr::from_ptr(real.as_ptr().cast())));
     template.add(own_start).copy_from(real[real_start..].as_ptr().cast(), ENDING.len());
     Some(result)
 }
@@ -181,7 +182,9 @@ unsafe fn open_stream(path: Name, mode: Name) -> Option<*mut c_void> {
     let is_discarded = has_any(b"wa+") && discards_change();
     if has_any(b"wa+") && !is_discarded {
         // The stream's own writes bypass our functions.
-        with_system(|it| it.on_file_change(FileCall::Write, &absolute(AT_FDCWD, &path), false));
+        let path = absolute(AT_FDCWD, &path);
+        footprint::note_change(&path);
+        with_system(|it| it.on_file_change(FileCall::Write, &path, false));
     }
     Some(fopen::real(if is_discarded { c"/dev/null" } else { &path }.as_ptr(), mode))
 }
@@ -191,6 +194,7 @@ unsafe fn rename(source: c_int, from: Name, target: c_int, to: Name, flags: c_ui
     let from = located.as_deref().map_or(from, CStr::as_ptr);
     if let Some((from, to)) = located.as_ref().zip(locate(to)).filter(|_| !discards_change()) {
         let [from, to] = [absolute(source, from), absolute(target, &to)];
+        footprint::note_rename(&from, &to);
         with_system(|system| system.on_file_change(FileCall::Rename(&from), &to, false));
     }
     let [source, target] = [source, target].map(c_long::from);

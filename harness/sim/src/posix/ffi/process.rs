@@ -10,7 +10,7 @@ use std::time::Duration;
 use libc::{EPERM, pthread_attr_t, pthread_t, timespec};
 
 use super::{Symbol, fail};
-use crate::posix::{host_name, is_director, jobs, with_system};
+use crate::posix::{footprint, host_name, is_director, jobs, joined, with_system};
 use crate::process::refused_call::{self, Call, is_process, refuse};
 use crate::thread::caller::find_caller;
 use crate::thread::os::is_run_process;
@@ -31,6 +31,7 @@ overrides! {
 
     fn fork() -> c_int {
         chance::note();
+        footprint::note_helper();
         refuse(Call::Command).then(|| fail(EPERM))
     }
 
@@ -43,6 +44,7 @@ overrides! {
         variables: *const *mut c_char
     ) -> c_int {
         chance::note();
+        footprint::note_helper();
         if refuse(Call::Command) {
             return Some(EPERM);
         }
@@ -78,13 +80,21 @@ overrides! {
         thread: *mut pthread_t, attributes: *const pthread_attr_t, main: ThreadMain, argument: *mut c_void
     ) -> c_int {
         chance::note();
-        let is_free = !jobs::claims_new_thread() && (is_process() || role() == Role::Joined);
-        is_free.then(|| start_thread(thread, attributes, Start { main, argument }))
+        if jobs::claims_new_thread() {
+            return None;
+        }
+        footprint::note_helper();
+        let is_free = is_process() || role() == Role::Joined;
+        is_free.then(|| start_thread(thread, attributes, Start { main, argument, uses: joined::of_new_thread() }))
     }
 
     fn pthread_join(thread: pthread_t, result: *mut *mut c_void) -> c_int {
         refused_call::observe_join(thread);
-        None
+        is_process().then(|| {
+            let status = pthread_join::real(thread, result);
+            joined::report();
+            status
+        })
     }
 }
 
@@ -165,6 +175,7 @@ fn ignores_handler(signal: c_int) -> bool {
 struct Start {
     main: ThreadMain,
     argument: *mut c_void,
+    uses: joined::Uses,
 }
 
 unsafe fn start_thread(
@@ -188,7 +199,8 @@ unsafe fn start_thread(
 }
 
 unsafe extern "C-unwind" fn joined_main(start: *mut c_void) -> *mut c_void {
-    let Start { main, argument } = *Box::from_raw(start.cast());
+    let Start { main, argument, uses } = *Box::from_raw(start.cast());
+    joined::adopt(uses);
     set_role(Role::Joined);
     main(argument)
 }

@@ -19,7 +19,11 @@ type Byte = MaybeUninit<u8>;
 
 overrides! {
     fn read(fd: c_int, to: *mut c_void, room: usize) -> isize {
-        is_simulated(fd).then(|| count(receive(fd, slice_mut(to.cast(), room), 0, Output::NONE)))
+        if !is_simulated(fd) {
+            crate::posix::files::announce_read(fd);
+            return None;
+        }
+        Some(count(receive(fd, slice_mut(to.cast(), room), 0, Output::NONE)))
     }
 
     fn recv(fd: c_int, to: *mut Byte, room: usize, flags: c_int) -> isize {

@@ -35,13 +35,14 @@ pub(crate) struct Connection {
     /// The number of [`collections`] at the last write to a peer on the same machine.
     pub written_at: Option<u64>,
     pub timers: Timers,
+    /// The number of bytes that it has read from the kernel.
+    pub received: u64,
     pub replacement: Option<Box<Replacement>>,
 }
 
-/// See [`World::replace_next`](crate::World::replace_next).
+/// See [`World::replace`](crate::World::replace).
 pub(crate) struct Replacement {
-    /// The number of bytes that still have to be discarded.
-    pub size: usize,
+    pub part: std::ops::Range<u64>,
     pub bytes: Vec<u8>,
 }
 
@@ -79,6 +80,7 @@ impl Connection {
             writer: None,
             written_at: None,
             timers: Timers::default(),
+            received: 0,
             replacement: None,
         }
     }

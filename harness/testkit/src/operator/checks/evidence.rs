@@ -51,6 +51,15 @@ pub(crate) struct Observed {
     pub span: Duration,
 }
 
+/// What a real cluster would have done, and a run has not.
+#[derive(Default)]
+pub(crate) struct Untested {
+    /// The NetworkPolicies that restrict the operator's egress.
+    pub policies: Vec<String>,
+    /// A sentence for each hook and webhook.
+    pub code: Vec<String>,
+}
+
 /// What a run shows besides its result.
 #[derive(Default)]
 pub(crate) struct Evidence {
@@ -74,6 +83,8 @@ pub(crate) struct Evidence {
     pub end_of_faults: Duration,
     pub assertions: Assertions,
     pub crashes: Vec<ProgramCrash>,
+    /// Only the first run looks for it.
+    pub untested: Untested,
     /// The time of the verdict, if the run continued after it to look for a repair.
     pub judged_at: Option<Duration>,
     /// Only the first run has these two.

@@ -15,6 +15,7 @@ mod deletions;
 mod determinism;
 pub(crate) mod doubts;
 mod effects;
+mod egress;
 pub(crate) mod end_state;
 mod evaluation;
 pub(crate) mod evidence;
@@ -22,6 +23,7 @@ pub(crate) mod exits;
 mod gaps;
 mod health;
 pub(crate) mod leases;
+mod missing_code;
 pub(crate) mod permissions;
 pub(crate) mod races;
 mod reaction;
@@ -88,4 +90,6 @@ register! {
     races::Races,
     effects::Effects,
     determinism::Determinism,
+    egress::Egress,
+    missing_code::MissingCode,
 }

@@ -25,5 +25,6 @@ mod spec_change;
 mod stage;
 pub(crate) mod subject;
 mod trials;
+mod untested;
 mod upgrade;
 mod writes;

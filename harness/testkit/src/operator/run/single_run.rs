@@ -202,7 +202,9 @@ async fn direct(
     if stage.case.has(assertions::NAME) {
         assertions::summarize(&assertions, &mut run);
     }
+    let untested = if is_first { super::untested::find(stage) } else { Default::default() };
     let evidence = Evidence {
+        untested,
         last: director.end.clone().unwrap_or_else(|| director.snapshot()),
         end: director.end,
         before_deletion: director.before_deletion,

@@ -119,9 +119,8 @@ pub(super) fn replay(
         }
         None => (learn(case, settings)?, None, false, Vec::new()),
     };
-    notes.extend(
-        is_reused.then(|| format!("reused the cached baseline; {}", cache::limit(settings))),
-    );
+    notes
+        .extend(is_reused.then(|| format!("reused the cached baseline{}", cache::limit(settings))));
     let (mut warnings, mut flaws) = (case.doubts(&expected), expected.failures());
     if let Some(mut flaw) = flaws.pop_if(|_| schedule.0.is_empty()) {
         flaw.0.doubts = warnings;

@@ -1,6 +1,6 @@
 //! Keeps what the runs without faults have shown, and the schedules that have passed.
 //!
-//! Each test has a folder whose name is the hash of its settings, its manifests and this program. So a folder is only
+//! Each test has a folder whose name is the hash of its settings, its manifests, our variables and this program. So a folder is only
 //! read by the build that has written it, and shards can share it.
 //!
 //! Which files a real program needs shows only when it runs. So the folder also lists the [inputs] of all runs so far,
@@ -31,6 +31,25 @@ const STATE_LENGTH: usize = 16;
 /// Files that differ between two CI jobs with the same software.
 const IDENTITIES: [&str; 4] =
     ["/etc/hostname", "/etc/hosts", "/etc/machine-id", "/etc/resolv.conf"];
+/// The starts of the variables that differ between two shells or CI jobs, or between the shards of a test.
+const PASSING_VARIABLES: [&str; 16] = [
+    "_=",
+    "ACTIONS_",
+    "ANATOMY_",
+    "BUILD_",
+    "BUILDKITE_",
+    "CI_",
+    "CIRCLE_",
+    "GITHUB_",
+    "HOSTNAME=",
+    "INVOCATION_ID=",
+    "JOURNAL_STREAM=",
+    "OLDPWD=",
+    "RUNNER_",
+    "SHLVL=",
+    "SSH_",
+    "SYSTEMD_EXEC_PID=",
+];
 /// Python's compiled files contain the time of their installation. Their sources are inputs too.
 const COMPILED: &str = "__pycache__";
 
@@ -98,11 +117,22 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> String {
     move |error| format!("cannot use {} as a cache: {error}", path.display())
 }
 
-/// Says which changes a cache does not notice.
-pub(super) fn limit(settings: &Settings) -> String {
-    let file =
-        if settings.identity.is_empty() { ", or a file that the test binary reads" } else { "" };
-    format!("clear the cache if you change an inherited environment variable{file}")
+/// Says which changes a cache does not notice, after a semicolon.
+pub(super) fn limit(settings: &Settings) -> &'static str {
+    let is_library = settings.identity.is_empty();
+    if is_library {
+        "; clear the cache if you change a file that the test binary reads"
+    } else {
+        ""
+    }
+}
+
+/// Returns the variables that an operator or a stub inherits, each as `NAME=VALUE` with a zero at its end.
+fn inherited_variables() -> BTreeSet<Vec<u8>> {
+    let all = std::env::vars_os()
+        .map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes(), b"\0"].concat());
+    all.filter(|it| !PASSING_VARIABLES.iter().any(|start| it.starts_with(start.as_bytes())))
+        .collect()
 }
 
 impl Cache {
@@ -113,6 +143,7 @@ impl Cache {
         let mut hash = Xxh3::new();
         hash.update(format!("{:?}", (seed, timeout, cluster, name, identity)).as_bytes());
         hash.update(case.identity().as_bytes());
+        inherited_variables().iter().for_each(|variable| hash.update(variable));
         let own = std::env::current_exe().map_err(failed(Path::new("this program")))?;
         for path in files.iter().chain([&own]) {
             hash_file(&mut hash, path).map_err(failed(path))?;

@@ -350,7 +350,7 @@ impl<'a> Rounds<'a> {
         if plan.is_reused {
             let (passed, limit) =
                 (counted(self.reused, "passed schedule"), cache::limit(plan.settings));
-            self.notes.push(format!("reused the cached baseline and {passed}; {limit}"));
+            self.notes.push(format!("reused the cached baseline and {passed}{limit}"));
         }
         if !self.has_stopped && self.error.is_none() && done < all {
             self.notes.push(format!("time ran out after {}", counted(done, "schedule")));

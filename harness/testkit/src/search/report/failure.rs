@@ -299,10 +299,10 @@ impl Failure {
 
     /// Returns the report for `cargo test`.
     pub(crate) fn report_of_library(&self) -> String {
-        // The path of a request can contain a quote.
-        let (schedule, test) = (self.schedule().replace('\'', r"'\''"), &self.0.test);
+        let [schedule, test] =
+            [&self.schedule(), &self.0.test].map(|it| harness_env::shell::quote(it));
         let command = format!(
-            "ANATOMY_SCHEDULE='{schedule}' cargo test {test} -- --exact --nocapture{}",
+            "ANATOMY_SCHEDULE={schedule} cargo test {test} -- --exact --nocapture{}",
             anatomy_cluster::internal::ignored_flag()
         );
         self.report_with(&command, "", |remedy| match remedy {

@@ -14,7 +14,11 @@ impl Scheduler {
         let [address, operation, value, limit, target, third] = arguments;
         let (operation, value, third) = (operation as i32, value as u32, third as u32);
         let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
-        let command = operation & libc::FUTEX_CMD_MASK;
+        // `FUTEX_CMD_MASK` would also strip newer flags, such as `FUTEX_ROBUST_UNLOCK`. Older kernels refuse those.
+        let command = operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME);
+        if command >= libc::FUTEX_PRIVATE_FLAG {
+            return Err(Errno::NOSYS);
+        }
         let has_mask = matches!(command, libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET);
         let mask = if has_mask { third } else { ANY };
         if !address.is_multiple_of(4) || mask == 0 {

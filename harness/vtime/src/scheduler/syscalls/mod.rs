@@ -17,6 +17,7 @@ mod readlink;
 mod reads;
 mod rlimit;
 mod socket;
+pub(super) mod syncs;
 mod sysinfo;
 mod terminal;
 mod timer;

@@ -46,8 +46,7 @@ pub(super) fn difference(request: &Request, timeout: Duration) -> String {
 
 /// Executes a run that writes its calls to a file, and returns its digest.
 fn record(request: &Request, file: &Path, timeout: Duration) -> Result<String, String> {
-    let file =
-        shlex::try_quote(&file.to_string_lossy()).map_err(|error| error.to_string())?.into_owned();
+    let file = harness_scenario::escape::shell(&file.to_string_lossy());
     let workers = Workers {
         program: std::env::current_exe().map_err(|error| error.to_string())?,
         build: request::program_hash(),

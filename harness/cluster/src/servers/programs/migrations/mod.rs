@@ -23,8 +23,16 @@ pub const REMEDY: &str = "run your migration command with `Postgres::prepare` in
 pub struct Migration {
     /// Its path in the directory.
     pub file: String,
-    /// Each is one simple query, which can contain many statements.
-    pub queries: Vec<String>,
+    pub queries: Vec<Query>,
+}
+
+/// SQL with any number of statements.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Query {
+    /// It is one simple query.
+    Whole(String),
+    /// Each statement is a query, and the lines after `COPY … FROM stdin` are its data.
+    Split(String),
 }
 
 /// Returns the migrations in the order in which they run, all on one connection.
@@ -48,7 +56,11 @@ pub fn read(path: &Path) -> Result<Vec<Migration>, String> {
 }
 
 /// Returns the queries that run SQL in a transaction, or without one.
-fn queries(sql: &str, is_transaction: bool) -> Vec<String> {
+fn queries(sql: &str, is_transaction: bool) -> Vec<Query> {
     let queries = if is_transaction { &["begin", sql, "commit"][..] } else { &[sql] };
-    queries.iter().map(ToString::to_string).collect()
+    queries.iter().map(|sql| whole(sql)).collect()
+}
+
+fn whole(sql: &str) -> Query {
+    Query::Whole(sql.to_owned())
 }

@@ -26,6 +26,7 @@ fn assert_order(files: &[&str], expected: &str) {
 /// Returns the queries, without those that set or check the session.
 fn sent(files: &[&str]) -> Vec<String> {
     let queries = read_files(files).unwrap().into_iter().flat_map(|migration| migration.queries);
+    let queries = queries.map(|(Query::Whole(sql) | Query::Split(sql))| sql);
     queries.filter(|query| !query.starts_with("set ") && !query.starts_with("do ")).collect()
 }
 
@@ -93,7 +94,7 @@ fn refusal_names_the_file_the_cause_and_the_remedy() {
         (&[&format!("1_a.sql={DBMATE}"), "2_b.sql"], "another tool than 1_a.sql"),
         (&[&format!("1_a.sql=z;\n{DBMATE}")], "no statement before"),
         (&["1_a.sql=-- migrate:up\na;"], "one `-- migrate:down`"),
-        (&[&format!("1_a.sql={DBMATE}{DBMATE}")], "exactly one `-- migrate:up`"),
+        (&[&format!("1_a.sql=-- migrate:up\n{DBMATE}")], "after each `-- migrate:up`"),
         (&[&format!("1_a.sql={DBMATE}"), &format!("1_b.sql={DBMATE}")], "the same version"),
         (&["1_a/up.sql", "2_b/Up.SQL"], "has no up.sql"),
         (&["1-1_a/up.sql", "11_b/up.sql"], "the same version"),

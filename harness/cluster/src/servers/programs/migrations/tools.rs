@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::directory::{Directory, Refusal, refuse};
-use super::{Migration, dbmate, queries};
+use super::{Migration, Query, dbmate, queries, whole};
 
 /// Files that identify tools whose rules are not implemented.
 const OTHER_FILES: [(&str, &str); 2] = [("atlas.sum", "Atlas"), ("meta/_journal.json", "Drizzle")];
@@ -50,7 +50,7 @@ enum Version {
 }
 
 /// A migration's version and queries, or `None` for a file that the tool ignores.
-type Verdict = Result<Option<(Version, Vec<String>)>, Refusal>;
+type Verdict = Result<Option<(Version, Vec<Query>)>, Refusal>;
 
 impl Tool {
     pub fn recognise(directory: &Directory) -> Result<Option<Self>, Refusal> {
@@ -123,8 +123,10 @@ fn sqlx(directory: &Directory, file: &str) -> Verdict {
         return refuse(file, "among `.up.sql` files, sqlx applies it but golang-migrate does not");
     }
     let sql = directory.text(file)?;
-    let mut queries = queries(&sql, !sql.starts_with("-- no-transaction"));
-    queries.insert(0, "set timezone = 'UTC'; set datestyle = 'ISO, MDY'".to_owned());
+    // Such a file fails in sqlx, so it is one of golang-migrate.
+    let needs_none = is_up(file) && builds_concurrently(&sql);
+    let mut queries = queries(&sql, !sql.starts_with("-- no-transaction") && !needs_none);
+    queries.insert(0, whole("set timezone = 'UTC'; set datestyle = 'ISO, MDY'"));
     Ok(Some((Version::Number(version), queries)))
 }
 
@@ -140,8 +142,9 @@ fn dbmate(directory: &Directory, file: &str) -> Verdict {
     if let Some(other) = earlier.find(|it| !it.contains('/') && number(it) == number(file)) {
         return refuse(file, format!("it has the same version as {other}"));
     }
-    let section = dbmate::section(&directory.text(file)?).or_else(|cause| refuse(file, cause))?;
-    Ok(Some((Version::Text(file.to_owned()), queries(&section.sql, section.is_transaction))))
+    let sections = dbmate::sections(&directory.text(file)?).or_else(|cause| refuse(file, cause))?;
+    let queries = sections.iter().flat_map(|it| queries(&it.sql, it.is_transaction));
+    Ok(Some((Version::Text(file.to_owned()), queries.collect())))
 }
 
 fn diesel(directory: &Directory, file: &str) -> Verdict {
@@ -164,8 +167,8 @@ fn diesel(directory: &Directory, file: &str) -> Verdict {
         return refuse(file, "Diesel rejects an empty migration");
     }
     let mut queries = queries(&sql, is_transaction);
-    queries.insert(0, "set timezone = 'UTC'".to_owned());
-    queries.push(SESSION_CHECK.to_owned());
+    queries.insert(0, whole("set timezone = 'UTC'"));
+    queries.push(whole(SESSION_CHECK));
     let version = name.split_once('_').map_or(name, |(version, _)| version).replace('-', "");
     Ok(Some((Version::Text(version), queries)))
 }
@@ -180,7 +183,10 @@ fn prisma(directory: &Directory, file: &str) -> Verdict {
     if let Some(other) = others.find(|other| *other != file && other.starts_with(number(name))) {
         return refuse(file, format!("its number does not decide whether it runs before {other}"));
     }
-    Ok(Some((Version::Text(name.to_owned()), queries(&directory.text(file)?, false))))
+    // Only the versions that split a migration accept such a statement beside others.
+    let sql = directory.text(file)?;
+    let query = if builds_concurrently(&sql) { Query::Split(sql) } else { Query::Whole(sql) };
+    Ok(Some((Version::Text(name.to_owned()), vec![query])))
 }
 
 fn refinery(directory: &Directory, file: &str) -> Verdict {
@@ -206,7 +212,11 @@ fn refinery(directory: &Directory, file: &str) -> Verdict {
         return refuse(file, "`${` starts a placeholder in Flyway, but not in refinery");
     }
     let mut queries = queries(&sql, true);
-    queries.push(SESSION_CHECK.to_owned());
+    // Only Flyway reads the data of a `COPY` from the file.
+    if sql.lines().any(|line| line == r"\.") {
+        queries[1] = Query::Split(sql);
+    }
+    queries.push(whole(SESSION_CHECK));
     Ok(Some((Version::Number(version), queries)))
 }
 
@@ -235,6 +245,13 @@ fn is_numbered(name: &str) -> bool {
 /// A numbered file in another language is a migration for some tool.
 fn may_be_migration(name: &str) -> bool {
     is_numbered(name) || name.to_ascii_lowercase().ends_with(".sql")
+}
+
+/// Returns whether SQL has `INDEX CONCURRENTLY`, which fails in a transaction.
+fn builds_concurrently(sql: &str) -> bool {
+    let code = sql.lines().flat_map(|line| line.split("--").next());
+    let words = Vec::from_iter(code.flat_map(str::split_whitespace).map(str::to_lowercase));
+    words.windows(2).any(|pair| pair == ["index", "concurrently"])
 }
 
 /// Returns the lines that are comments, in lower case and without dashes and spaces.
