@@ -104,6 +104,8 @@ calls! {
     setsockopt = 54, getsockopt = 55, socket = 41, bind = 49, listen = 50, accept = 43, accept4 = 288, connect = 42,
     getsockname = 51, getpeername = 52, sendto = 44, recvfrom = 45, sendmsg = 46, recvmsg = 47, ioctl = 16,
     sendmmsg = 307,
+    // What a snapshot has to know, or its copy to answer.
+    getppid = 110, inotify_add_watch = 254, mq_open = 240,
     // The links from /proc to sockets.
     readlink = 89, readlinkat = 267,
 }
@@ -206,6 +208,7 @@ impl Call {
                 return None;
             }
             Call::readlink | Call::readlinkat if !has_own_address => return None,
+            Call::getppid | Call::inotify_add_watch | Call::mq_open if !has_disk => return None,
             Call::socket => [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
                 .map(|it| vec![int(0, Eq, it as u64)])
                 .into(),

@@ -29,7 +29,7 @@ const CONTEXTS: [(&str, &str); 6] = [
     (
         "docs/library/workloads.md",
         "let mut db: sqlx::Pooled = crate::stubs::any();
-         let history: anatomy_cluster::History<(u8, Op), String> = crate::stubs::any();
+         let history: anatomy_cluster::History<(u8, i32), i32> = crate::stubs::any();
          async fn place_order(_: u32) -> anatomy_cluster::Result { crate::stubs::any() }
          async fn stored_order_ids() -> anatomy_cluster::Result<Vec<u32>> { crate::stubs::any() }",
     ),

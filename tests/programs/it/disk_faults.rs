@@ -141,7 +141,7 @@ fn retry_of_a_failed_sync_succeeds_without_the_data() {
         serve_with(save, last_record);
     });
     let pin = "fail the disk of db during its 1st sync of log, for 1ms";
-    assert_found(program, Chaos::FailingDisk, "the value is lost", pin);
+    assert_found(program, Chaos::FailingDisk, "the file is damaged", pin);
 }
 
 #[test]
@@ -287,8 +287,8 @@ fn disk_error_does_not_excuse_an_exit_long_after_it() {
             Ok(())
         })
     };
-    run(10).unwrap();
-    assert_contains(run(100).unwrap_err().message, "exit status 7");
+    run(4).unwrap();
+    assert_contains(run(6).unwrap_err().message, "exit status 7");
 }
 
 #[test]

@@ -74,8 +74,8 @@ impl Directory {
     }
 
     #[cfg(feature = "programs")]
-    pub fn exists(&self) -> bool {
-        self.root.get().is_some()
+    pub fn root(&self) -> Option<PathBuf> {
+        self.root.get().cloned()
     }
 
     /// Like [`contains`](Self::contains), with the subdirectories that have moved.

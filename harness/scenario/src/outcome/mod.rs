@@ -473,7 +473,7 @@ mod tests {
         let outcome = Outcome { until: Some("it's over".into()), ..fixtures::outcome(&request) };
         let replay = outcome.replay(&scenario);
         assert!(replay.starts_with("anatomy replay './-my day.toml' --seed 7 "), "{replay}");
-        assert!(replay.ends_with(r" --until 'it'\''s over'"), "{replay}");
+        assert!(replay.ends_with(r#" --until "it's over""#), "{replay}");
         assert_eq!(outcome.explain_command(&scenario), "anatomy explain './-my day.toml' --seed 7");
     }
 

@@ -16,7 +16,6 @@ use turmoil_fs::shim::std::fs;
 
 use super::unsynced::{Description, Unsynced};
 use crate::model::ids::MachineId;
-use crate::process::program_driver::note_disk_error;
 use crate::state::current::{self, is_driving};
 use crate::state::io_events::{self, Operation, stop_if_interrupted};
 use crate::state::with_state;
@@ -62,6 +61,16 @@ impl SimDisk {
         self.freed_names(|names| names.retain(|name| name.parent() != Some(dir)));
         Ok(())
     }
+}
+
+/// Records that a disk fault has failed a call of the current process.
+pub fn note_disk_error() {
+    with_state(|state| {
+        let now = state.now();
+        if let Some(process) = current::process().and_then(|it| state.process_mut(it)) {
+            process.last_disk_error = Some(now);
+        }
+    });
 }
 
 /// Returns whether the disk is full, but `check` says that a call needs no more space on it.

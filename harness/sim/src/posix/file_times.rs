@@ -45,8 +45,16 @@ pub(super) fn note_creation(file: FileId) {
     note_change(file);
 }
 
-pub(crate) fn has_changed_files() -> bool {
-    CHANGED.with_borrow(|changed| !changed.is_empty())
+/// Gives each file's times to the one that has replaced it.
+pub(super) fn replace(replaced: &BTreeMap<FileId, FileId>) {
+    let (moved, others): (Vec<_>, Vec<_>) =
+        CHANGED.take().into_iter().partition(|(id, _)| replaced.contains_key(id));
+    CHANGED.set(
+        others
+            .into_iter()
+            .chain(moved.into_iter().map(|(id, times)| (replaced[&id], times)))
+            .collect(),
+    );
 }
 
 pub(super) fn forget() {

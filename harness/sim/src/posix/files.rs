@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::ffi::{FileId, unlock};
-use super::{FileCall, FileRead, Result, file_times, footprint, joined, with_system};
+use super::{FileCall, FileRead, Result, file_times, footprint, joined, kept, with_system};
 use crate::fabric::kernels;
 use crate::model::ids::ProcessId;
 use crate::state::current;
@@ -19,7 +19,7 @@ use crate::thread::handoff::on_run_thread;
 use crate::thread::role::{Role, is_inside, role, unsimulated};
 
 /// How the `tempfile` crate names its files and directories.
-const TEMPORARY_PREFIX: &[u8] = b".tmp";
+pub(super) const TEMPORARY_PREFIX: &[u8] = b".tmp";
 
 struct OpenFile {
     process: ProcessId,
@@ -43,6 +43,15 @@ pub(super) fn track(fd: RawFd) {
             Some((process, id)) => opened.insert(fd, OpenFile { process, id, is_released: false }),
             None => opened.remove(&fd),
         })
+    });
+}
+
+/// Follows files that have been replaced under their descriptors.
+pub(super) fn replace(replaced: &BTreeMap<FileId, FileId>) {
+    OPENED.with_borrow_mut(|opened| {
+        opened
+            .values_mut()
+            .for_each(|file| file.id = replaced.get(&file.id).copied().unwrap_or(file.id));
     });
 }
 
@@ -143,6 +152,9 @@ pub(super) fn discards_change() -> bool {
 
 /// Like [`discards_change`], but still removes a temporary file after the run.
 pub(super) fn discards_removal(path: &Path) -> bool {
+    if kept::is_top(path) {
+        return true;
+    }
     let is_discarded = discards_change();
     let name = path.file_name().unwrap_or_default().as_bytes();
     if is_discarded && path.is_absolute() && name.starts_with(TEMPORARY_PREFIX) {

@@ -11,8 +11,7 @@ use super::ffi::FileId;
 use crate::thread::handoff::on_run_thread;
 use crate::thread::role::is_inside;
 
-pub(crate) const HELPERS: &str =
-    "the test has started a command or a thread, which can change real files";
+const HELPERS: &str = "the test has started a command or a thread, which can change real files";
 
 #[derive(Default)]
 struct Footprint {
@@ -86,18 +85,17 @@ pub(super) fn note_helper() {
     }
 }
 
-pub(crate) fn has_helpers() -> bool {
-    FOOTPRINT.with_borrow(|it| it.has_helpers)
+pub(super) fn created() -> Vec<PathBuf> {
+    FOOTPRINT.with_borrow(|it| it.created.iter().cloned().collect())
 }
 
 /// Says what the current run may leave to a later one. `is_cleaned` selects the paths that its owner takes care of.
 pub fn describe(is_cleaned: impl Fn(&Path) -> bool) -> Option<String> {
     FOOTPRINT.with_borrow(|Footprint { created, changed, has_helpers, .. }| {
         let is_device = |path: &Path| path.starts_with("/dev") && !path.starts_with("/dev/shm");
-        let left = created
-            .iter()
-            .chain(changed)
-            .find(|it| it.is_absolute() && !is_device(it) && !is_cleaned(it));
+        let left = created.iter().chain(changed).find(|it| {
+            it.is_absolute() && !is_device(it) && !is_cleaned(it) && !super::kept::contains(it)
+        });
         let left =
             left.map(|path| format!("the test or a host changes the real file {}", path.display()));
         left.or(has_helpers.then(|| HELPERS.to_owned()))

@@ -21,6 +21,7 @@ mod files;
 pub mod footprint;
 pub(crate) mod jobs;
 mod joined;
+pub mod kept;
 mod sharing;
 pub mod socket_abi;
 mod sockets;
@@ -42,7 +43,6 @@ use crate::thread::role::{Role, is_inside, role, set_role};
 
 pub use crate::thread::role::unsimulated;
 pub(crate) use ffi::deny_raw_sockets;
-pub(crate) use file_times::has_changed_files;
 
 type Result<T> = std::result::Result<T, Errno>;
 

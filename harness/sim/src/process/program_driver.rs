@@ -20,6 +20,8 @@ use crate::state::with_run;
 use crate::thread::role::unsimulated;
 use crate::thread::watchdog;
 
+pub use crate::io::disk::note_disk_error;
+
 /// A future that is polled and dropped with the overrides turned off.
 pub struct Driving<F>(Option<Pin<Box<F>>>);
 
@@ -80,16 +82,6 @@ pub fn driver_env(env: &Env, name: &str) -> Env {
         key: env.rng(name).bits(),
         is_driver: true,
     }))
-}
-
-/// Records that a disk fault has failed a call of the current process.
-pub fn note_disk_error() {
-    crate::state::with_state(|state| {
-        let now = state.now();
-        current::process()
-            .and_then(|it| state.process_mut(it))
-            .map(|it| it.last_disk_error = Some(now))
-    });
 }
 
 /// Reports a file operation of the program that is being driven. It can start a fault.

@@ -42,6 +42,50 @@ pub(crate) fn set_io_signal(file: BorrowedFd<'_>, signal: i32) -> Result<(), Err
     check(unsafe { libc::fcntl(file.as_raw_fd(), F_SETSIG, signal) })
 }
 
+/// Returns the process that gets that signal, a negative number for a group, or 0.
+pub(crate) fn io_owner(file: BorrowedFd<'_>) -> i32 {
+    // SAFETY: the arguments are numbers. Only a descriptor with `O_PATH` fails, and has no owner.
+    Some(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_GETOWN) })
+        .filter(|it| *it != -1)
+        .unwrap_or(0)
+}
+
+/// Returns a new Unix socket. The filter of a run denies that to rustix, which bypasses the C library.
+pub(crate) fn unix_socket(kind: i32) -> Result<OwnedFd, Errno> {
+    // SAFETY: the arguments are numbers, and the result is a new descriptor.
+    unsafe {
+        let socket = libc::socket(libc::AF_UNIX, kind | libc::SOCK_CLOEXEC, 0);
+        check(socket).map(|()| OwnedFd::from_raw_fd(socket))
+    }
+}
+
+/// Returns `SO_RCVLOWAT`.
+pub(crate) fn low_water(socket: BorrowedFd<'_>) -> Result<i32, Errno> {
+    let (mut value, mut size) = (0_i32, 4);
+    let (level, name) = (libc::SOL_SOCKET, libc::SO_RCVLOWAT);
+    // SAFETY: the call writes at most `size` bytes.
+    check(unsafe {
+        libc::getsockopt(socket.as_raw_fd(), level, name, (&raw mut value).cast(), &raw mut size)
+    })?;
+    Ok(value)
+}
+
+pub(crate) fn set_low_water(socket: BorrowedFd<'_>, value: i32) -> Result<(), Errno> {
+    let (level, name) = (libc::SOL_SOCKET, libc::SO_RCVLOWAT);
+    // SAFETY: the call reads four bytes.
+    check(unsafe {
+        libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), 4)
+    })
+}
+
+/// Sets the number of the next watch of an inotify instance.
+pub(crate) fn set_next_watch(file: BorrowedFd<'_>, number: i32) -> Result<(), Errno> {
+    /// `INOTIFY_IOC_SETNEXTWD`, from linux/inotify.h.
+    const REQUEST: libc::Ioctl = 0x4004_4900;
+    // SAFETY: the arguments are numbers.
+    check(unsafe { libc::ioctl(file.as_raw_fd(), REQUEST, c_long::from(number)) })
+}
+
 /// Returns a `signalfd` for a set of signals.
 pub(crate) fn signal_descriptor(signals: u64) -> Result<OwnedFd, Errno> {
     let [new, flags] = [-1, libc::SFD_CLOEXEC].map(c_long::from);

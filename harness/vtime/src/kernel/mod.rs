@@ -22,12 +22,13 @@ use rustix::process::Signal;
 
 pub(crate) use copies::has_copies;
 pub(crate) use description::{stat_words, statx_words};
-pub(crate) use descriptors::{
-    io_signal, is_same_description, replace_descriptor, set_io_signal, signal_descriptor, watch,
+pub(crate) use descriptors::{unix_socket, 
+    io_owner, io_signal, is_same_description, low_water, replace_descriptor, set_io_signal,
+    set_low_water, set_next_watch, signal_descriptor, watch,
 };
 pub(crate) use mapping::Executed;
 pub(crate) use mounts::{
-    Mount, MountKind, STORE, create_store, drop_cached_names, renew_processes,
+    Mount, MountKind, STORE, create_store, drop_cached_names, map_ids, renew_processes,
 };
 pub(crate) use notification::{Listener, Notification, Received, Reply};
 pub(crate) use point_stub::{PointEntry, point_stub};

@@ -143,6 +143,19 @@ pub(crate) fn renew_processes(
     unsafe { within(entered, &renew) }
 }
 
+/// Gives the user and the group of a process their old numbers in its new user namespace, whose parent is `parent`.
+/// The process could do that itself only if its user is not root, or if it had kept its capabilities.
+pub(crate) fn map_ids(parent: &OwnedFd, pid: i32, ids: [u64; 2]) -> io::Result<()> {
+    let lines = ids.map(|id| format!("{id} {id} 1"));
+    let [users, groups] =
+        ["uid_map", "gid_map"].map(|name| CString::new(format!("/proc/{pid}/{name}")));
+    let (users, groups) = (users?, groups?);
+    let map =
+        || write(&users, lines[0].as_bytes()).and_then(|()| write(&groups, lines[1].as_bytes()));
+    // SAFETY: `map` only makes system calls.
+    unsafe { within(std::slice::from_ref(parent), &map) }
+}
+
 /// Makes a mount forget the names that nothing uses. `entered` are its user and mount namespaces.
 pub(crate) fn drop_cached_names(entered: &[OwnedFd; 2], point: &Path) -> io::Result<()> {
     let point = CString::new(point.as_os_str().as_bytes())?;

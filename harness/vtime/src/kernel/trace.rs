@@ -205,6 +205,13 @@ impl Tracee {
         information[4]
     }
 
+    pub fn set_signal_sender(self, sender: i32) {
+        // SAFETY: as in `signal_sender`.
+        let mut information = unsafe { self.get(libc::PTRACE_GETSIGINFO as _, 0, [0_i32; 32]) };
+        information[4] = sender;
+        self.set(libc::PTRACE_SETSIGINFO as _, 0, &information);
+    }
+
     fn stop(self, options: c_int) -> Option<Stop> {
         let mut status = 0;
         loop {

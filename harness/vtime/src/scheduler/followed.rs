@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::Scheduler;
+use super::stand_ins::translate_wait;
 use super::thread::{Followed, Parked, State, Wait};
 use super::waits::RESTART_WITHOUT_HANDLER;
 use crate::calls::Call;
@@ -30,6 +31,7 @@ impl Scheduler {
             thread.is_leaving = true;
             return self.resume(index, 0);
         }
+        translate_wait(&self.stand_ins, call);
         let is_deep = matches!(name, Some(wait4 | waitid | pause | rt_sigsuspend));
         let turn = name.is_some_and(Call::sends_signal).then(|| self.next_turn());
         self.threads[index].followed = Some(Followed { call, turn, deadline: None, is_deep });
@@ -129,6 +131,9 @@ impl Scheduler {
         let followed = self.threads[index].followed.take();
         let mut pause = None;
         if let Some(Followed { call, deadline, .. }) = followed {
+            if !self.stand_ins.is_empty() {
+                self.translate_result(index, call);
+            }
             let is_cut = RESTARTS.contains(&result) || result == INTERRUPTED;
             let error = match () {
                 () if is_cut && deadline.is_some_and(|it| it <= self.clock.elapsed) => {

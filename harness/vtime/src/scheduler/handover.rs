@@ -8,6 +8,7 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::Scheduler;
 use super::census::PATIENCE_MIN;
+use super::stand_ins::{StandIn, translate_wait};
 use super::thread::{Parked, State, Thread, Wait};
 use crate::kernel::{Listener, Received, Registers, Reply, Stop, await_stop, replace_descriptor};
 use crate::snapshot::error::{Deadline, Result, killed};
@@ -27,6 +28,11 @@ impl Scheduler {
         &self.listener
     }
 
+    /// Returns the name of the first process.
+    pub fn name(&self) -> String {
+        self.processes.get(&self.first).map_or_else(|| "a program".to_owned(), |it| it.name())
+    }
+
     /// Returns why copies of the threads would not continue like them, as a sentence without its subject.
     pub fn obstacle(&self) -> Option<&'static str> {
         let has_guests = self.settings.is_guest || !self.settings.shared.guests.lock().is_empty();
@@ -35,6 +41,7 @@ impl Scheduler {
             (has_guests, "is running a probe or a hook"),
             (self.settings.journal.is_some(), "writes its calls to ANATOMY_CALLS"),
             (self.has_terminals, "has opened a terminal"),
+            (self.has_queues, "has opened a POSIX message queue"),
             (!self.aio.is_empty(), "uses Linux AIO"),
             (!self.reports.is_empty(), "has opened the file for assertions"),
             (!self.threads.iter().all(can_repeat_call), "has a thread that is busy or blocked"),
@@ -73,7 +80,8 @@ impl Scheduler {
     }
 
     /// Replaces each thread by its copy, which is in the state of [`Stopped`], and lets that begin its wait again.
-    pub fn adopt(&mut self, copies: &BTreeMap<i32, i32>) -> Result<()> {
+    pub fn adopt(&mut self, copies: &BTreeMap<i32, i32>, stand_ins: Vec<StandIn>) -> Result<()> {
+        self.stand_ins = stand_ins;
         self.first = copies[&self.first];
         let first = pidfd_open(Pid::from_raw(self.first).ok_or_else(killed)?, PidfdFlags::empty())?;
         replace_descriptor(self.root.as_raw_fd(), first.as_fd())?;
@@ -98,7 +106,7 @@ impl Scheduler {
                 call.tid = thread.task.tid;
             }
             if thread.is_blocked() {
-                block_again(thread)
+                block_again(thread, &self.stand_ins)
             } else {
                 call_again(thread, &self.listener)
             }?;
@@ -146,13 +154,14 @@ fn call_again(thread: &mut Thread, listener: &Listener) -> Result<()> {
     Ok(())
 }
 
-fn block_again(thread: &mut Thread) -> Result<()> {
+fn block_again(thread: &mut Thread, stand_ins: &[StandIn]) -> Result<()> {
     let tracee = thread.tracee();
     let deadline = Deadline::of_step();
     tracee.resume(0, true);
     while !matches!(deadline.stop_of(tracee)?, Stop::Filtered(_)) {
         tracee.resume(0, true);
     }
+    translate_wait(stand_ins, thread.followed.expect("it is blocked in a call").call);
     tracee.resume(0, true);
     loop {
         deadline.check()?;

@@ -208,6 +208,9 @@ impl Scheduler {
     fn deliver(&mut self, index: usize, signal: i32) {
         self.check_limit_signal(index, signal);
         self.note_fault(index, signal);
+        if signal == libc::SIGCHLD && !self.stand_ins.is_empty() {
+            self.translate_signal(self.threads[index].tracee());
+        }
         let thread = &self.threads[index];
         if thread.pid == self.first
             && self.process(index).number == 1
@@ -240,7 +243,8 @@ impl Scheduler {
         }
         self.end_suspension(task.tid);
         if self.threads.iter().all(|thread| thread.pid != pid) {
-            self.processes.remove(&pid);
+            let process = self.processes.remove(&pid).expect("a thread has a process");
+            self.end_stand_in(process.number, exit);
             self.settings.shared.limits.lock().remove(&pid);
             self.timers.remove_owned(pid, true);
             self.aio.retain(|it| it.pid != pid);
@@ -286,6 +290,8 @@ impl Drop for Scheduler {
         self.threads.retain(|it| guests.remove(&it.task.tid) || !self.settings.is_guest);
         drop(guests);
         self.threads.reverse();
+        let children = Vec::from_iter(self.stand_ins.iter().map(|it| it.child));
+        children.into_iter().for_each(|child| self.end_stand_in(child, None));
         loop {
             self.threads.retain(|it| !matches!(it.tracee().poll(), Some(Stop::Ended(_))));
             if self.threads.is_empty() {

@@ -3,7 +3,7 @@
 //! A copy shares no open file description with the snapshot: closing the last descriptor has to end a connection or a
 //! lock. So each is created again. This process gets its own under their old numbers, and their owners notice nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -20,7 +20,7 @@ use super::remote::{Batch, Gift};
 use super::sockets::{self, Pair};
 use super::stamp::identity_of;
 use crate::identity::{FileId, Identity, Originals};
-use crate::kernel::{is_same_description, replace_descriptor};
+use crate::kernel::{self, is_same_description, replace_descriptor};
 use crate::task::read;
 
 /// The descriptors that this process had before its run. All copies share them.
@@ -46,7 +46,11 @@ impl Inherited {
 /// A process of a program.
 pub(super) struct Holder<'a> {
     pub pid: i32,
+    /// The number that the program sees.
+    pub number: i32,
     pub name: &'a str,
+    /// The paths that its program has ever watched.
+    pub watched: &'a BTreeSet<PathBuf>,
     /// Where we reach its root directory, also later.
     pub root: PathBuf,
 }
@@ -55,6 +59,9 @@ struct Description {
     object: Object,
     flags: OFlags,
     identity: Identity,
+    /// The number of the process that gets a signal for `O_ASYNC`, or 0, and that signal.
+    owner: i32,
+    signal: i32,
 }
 
 /// An entry of a descriptor table.
@@ -65,6 +72,8 @@ struct Slot {
     locks: Vec<FileLock>,
     /// Whether it is an `epoll` whose members this process adds.
     is_filled_here: bool,
+    /// Whether no earlier slot has its description. What only a copy can set up, this one does.
+    is_first: bool,
 }
 
 #[derive(Default)]
@@ -91,12 +100,21 @@ impl Descriptors {
         own_numbers.retain(|number| own_id(*number).is_some() && !inherited.includes(*number));
         let (mut saved, mut files) = (Descriptors::default(), Vec::new());
         for holder in holders {
-            let table = saved.save_table(holder, numbers(holder.pid)?, &mut files);
+            let table = saved.save_table(holder, holders, numbers(holder.pid)?, &mut files);
             saved.tables.insert(holder.pid, about(holder.name, table)?);
         }
-        let own = Holder { pid: own_pid, name: "the test", root: "/".into() };
+        let own = Holder {
+            pid: own_pid,
+            number: 0,
+            name: "the test",
+            root: "/".into(),
+            watched: &BTreeSet::new(),
+        };
         own_numbers.retain(|number| !stays_valid(*number, &files));
-        saved.own = about(own.name, saved.save_table(&own, own_numbers, &mut files))?;
+        saved.own = about(own.name, saved.save_table(&own, &[], own_numbers, &mut files))?;
+        if saved.own.iter().any(|slot| slot.is_first && !slot.locks.is_empty()) {
+            return about("the test or a host", refuse("has locked a real file"));
+        }
         saved.assign_epolls()?;
         saved.save_contents(&files)?;
         Ok(saved)
@@ -106,6 +124,7 @@ impl Descriptors {
     fn save_table(
         &mut self,
         holder: &Holder<'_>,
+        family: &[Holder<'_>],
         numbers: Vec<i32>,
         files: &mut Vec<OwnedFd>,
     ) -> Result<Vec<Slot>> {
@@ -120,9 +139,12 @@ impl Descriptors {
             let Some(locks) = locks.map(FileLock::parse).collect() else {
                 return refuse("has a lease on a file");
             };
+            let count = files.len();
+            let description = self.find_or_save(file, &details, (holder, family), files)?;
             table.push(Slot {
                 number,
-                description: self.find_or_save(file, &details, &holder.root, files)?,
+                description,
+                is_first: description == count,
                 is_closed_by_exec: flags.is_some_and(|flags| flags & libc::O_CLOEXEC != 0),
                 locks,
                 is_filled_here: false,
@@ -135,7 +157,7 @@ impl Descriptors {
         &mut self,
         file: OwnedFd,
         details: &str,
-        root: &Path,
+        (holder, family): (&Holder<'_>, &[Holder<'_>]),
         files: &mut Vec<OwnedFd>,
     ) -> Result<usize> {
         let identity = identity_of(file.as_fd())?;
@@ -146,12 +168,18 @@ impl Descriptors {
                 return Ok(index);
             }
         }
-        let (object, flags) = (Object::save(file.as_fd(), details, root)?, fcntl_getfl(&file)?);
+        let (object, flags) = (Object::save(file.as_fd(), details, holder)?, fcntl_getfl(&file)?);
         let has_packets = matches!(object, Object::PipeEnd) && flags.contains(OFlags::DIRECT);
-        if flags.contains(OFlags::ASYNC) || has_packets {
-            return refuse("has a descriptor with `O_ASYNC`, or a pipe with `O_DIRECT`");
+        if has_packets {
+            return refuse("has a pipe with `O_DIRECT`");
         }
-        self.descriptions.push(Description { object, flags, identity });
+        let owner = match kernel::io_owner(file.as_fd()) {
+            0 => 0,
+            pid if let Some(owner) = family.iter().find(|it| it.pid == pid) => owner.number,
+            _ => return refuse("has a descriptor that signals a thread or a group"),
+        };
+        let signal = kernel::io_signal(file.as_fd()).unwrap_or(0);
+        self.descriptions.push(Description { object, flags, identity, owner, signal });
         files.push(file);
         Ok(files.len() - 1)
     }
@@ -220,12 +248,16 @@ impl Descriptors {
             }
         }
         let files = Vec::from_iter(files.into_iter().map(|file| file.expect("each was created")));
-        for (Description { object, flags, identity }, file) in self.descriptions.iter().zip(&files)
+        for (Description { object, flags, identity, signal, .. }, file) in
+            self.descriptions.iter().zip(&files)
         {
             if !flags.contains(OFlags::PATH) {
-                fcntl_setfl(file, *flags)?;
+                fcntl_setfl(file, *flags - OFlags::ASYNC)?;
             }
-            if matches!(object, Object::Socket | Object::PipeEnd) {
+            if *signal != 0 {
+                kernel::set_io_signal(file.as_fd(), *signal)?;
+            }
+            if matches!(object, Object::Socket | Object::Listener(_) | Object::PipeEnd) {
                 originals.insert(identity_of(file.as_fd())?, *identity);
             }
         }
@@ -249,6 +281,17 @@ impl Descriptors {
             is_closed_by_exec: slot.is_closed_by_exec,
         };
         batch.give(table.iter().map(gift).collect());
+        for slot in table.iter().filter(|slot| slot.is_first) {
+            let Description { object, flags, owner, .. } = &self.descriptions[slot.description];
+            if let Object::Listener(listener) = object {
+                listener.bind(slot.number, batch);
+            }
+            let mut set = |command: i32, value: u32| {
+                batch.call(Sysno::fcntl, &[slot.number as u64, command as u64, value.into()])
+            };
+            (*owner != 0).then(|| set(libc::F_SETOWN, *owner as u32));
+            flags.contains(OFlags::ASYNC).then(|| set(libc::F_SETFL, flags.bits()));
+        }
         for slot in table {
             slot.locks.iter().for_each(|lock| lock.take(slot.number, batch));
             if let Object::Epoll(members) = &self.descriptions[slot.description].object

@@ -18,7 +18,7 @@ pub(crate) type Result<T> = std::result::Result<T, SnapshotError>;
 /// The reason why a [`Snapshot`](crate::Snapshot) cannot be taken or used. It prints one sentence.
 #[derive(Debug)]
 pub struct SnapshotError {
-    /// Such as "the program on db".
+    /// Such as "postgres on db".
     subject: Option<String>,
     pub(crate) cause: Cause,
 }

@@ -78,9 +78,11 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Must be followed by [`Files::finish`]. `mapped` are the files that templates have mapped privately.
+    /// Must be followed by [`Files::finish`]. `others` are outside of the store, and `mapped` are the files that
+    /// templates have mapped privately.
     pub fn save(
         store: Arc<Store>,
+        others: &[PathBuf],
         nameless: impl Iterator<Item = PathBuf>,
         overlays: Vec<Overlay>,
         mapped: &BTreeSet<FileId>,
@@ -89,7 +91,7 @@ impl Files {
         let (entries, used, originals) = Default::default();
         let mut files = Files { store, entries, overlays, used, originals };
         let mut first_names = BTreeMap::new();
-        for top in tops {
+        for top in tops.into_iter().chain(others.iter().cloned()) {
             files.add(top, AtFlags::SYMLINK_NOFOLLOW, &mut first_names)?;
         }
         for path in nameless {
@@ -154,6 +156,11 @@ impl Files {
 
     /// Restores names and contents. Returns the overlays that have to forget their names before [`Files::finish`].
     pub fn repair(&mut self) -> Result<Vec<&Overlay>> {
+        // A file from `O_TMPFILE` can get a name only once.
+        let mut nameless = self.entries.iter().filter(|entry| entry.original.links == 0);
+        if nameless.any(|entry| Stamp::of(&entry.path, entry.flags).is_ok_and(|it| it.links > 0)) {
+            return refuse("gives a name to a temporary file");
+        }
         let mut renamed = Vec::new();
         for index in 0..self.entries.len() {
             let Entry { path, flags, present, .. } = &self.entries[index];

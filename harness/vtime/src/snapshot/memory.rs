@@ -1,6 +1,7 @@
 //! The parts of a process's memory that `fork` does not copy.
 //!
 //! * Private memory with `MADV_DONTFORK`, `MADV_WIPEONFORK` or a lock loses that mark, and each copy sets it again.
+//! * Droppable memory cannot lose its mark, so each copy gets its bytes.
 //! * A shared mapping of a file is made again, because the file may have been restored under a new inode.
 //! * Shared memory without a name is the same in the original and in each copy, and gets its old bytes back.
 //! * A System V segment is created again, in the new IPC namespace of each copy.
@@ -57,6 +58,7 @@ pub(super) struct Memory {
     regions: Vec<Region>,
     /// The shared memory that no earlier process of the program has.
     nameless: Vec<Pages>,
+    /// The memory that is empty in a new copy.
     segments: Vec<Pages>,
 }
 
@@ -74,6 +76,10 @@ impl Memory {
             let list = match region.sharing {
                 Sharing::Nameless if region.has("mw") => &mut nameless,
                 Sharing::Segment => &mut segments,
+                Sharing::Private if region.has("dp") => {
+                    segments.push(Pages::save(&memory, region.addresses.clone())?);
+                    continue;
+                }
                 _ => continue,
             };
             if saved.insert((region.file, region.offset, region.size())) {
@@ -95,6 +101,7 @@ impl Memory {
             let [start, size] = [region.addresses.start, region.size()];
             match region.sharing {
                 Sharing::File | Sharing::Segment => _ = batch.call(Sysno::munmap, &[start, size]),
+                Sharing::Private if region.has("dp") => {}
                 Sharing::Private | Sharing::Nameless => {
                     for (.., clear) in MARKS.iter().filter(|(flag, ..)| region.has(flag)) {
                         batch.call(Sysno::madvise, &[start, size, *clear as u64]);

@@ -2,25 +2,28 @@
 //!
 //! | kernel state | a copy gets | refused |
 //! |---|---|---|
-//! | processes (`program`) | their numbers and the next one, groups, sessions, working directories, a new `/proc`; handlers, limits and the seccomp filter through `fork` | grandchildren, zombies, children of other threads than the first, namespaces and capabilities of their own |
-//! | `threads` | numbers, registers, signal masks and stacks, robust lists, names, priorities, their waits | pending signals, a thread that is stopped or spins, or is blocked other than for a child or a signal |
+//! | processes (`program`) | their numbers and the next one, parents, groups, sessions, working directories, a new `/proc`; handlers, limits and the seccomp filter through `fork` | zombies, namespaces of their own, POSIX message queues, a grandchild with `PR_SET_PDEATHSIG` |
+//! | `threads` | numbers, registers, signal masks and stacks, robust lists, names, priorities, policies, timer slack, capabilities, their waits | pending signals, ambient capabilities, a thread that is stopped or spins, or is blocked other than for a child or a signal |
 //! | `memory` | private and shared mappings, advice, locks, System V segments | Linux AIO, System V semaphores and queues |
-//! | `descriptors`, `objects` | shared descriptions with their flags, positions and locks; pipes, `eventfd`, `timerfd`, `signalfd`, files without a name | inotify, pidfds, terminals, FIFOs, files in `/proc`, half-read directories, leases, `O_TMPFILE`, `O_ASYNC` |
-//! | `sockets` | connected Unix pairs with their unread data, its memory charge, shutdowns and errors | named and datagram Unix sockets, descriptors in flight |
+//! | `descriptors`, `objects` | shared descriptions with their flags, positions, locks and owners; pipes, `eventfd`, `timerfd`, `signalfd`, files without a name | pidfds, terminals, FIFOs, files in `/proc`, half-read directories, leases |
+//! | `sockets`, `listeners` | Unix connections with their unread data, its memory charge, shutdowns and errors; listeners with a path | abstract and datagram Unix sockets, waiting connections, descriptors in flight |
+//! | `inotify` | watches with their numbers | unread events, watches of moved files |
 //! | `epoll` | members, and unreported events in their order | nested instances, a spent `EPOLLONESHOT` |
 //! | `files`, `content`, `stamp` | contents, holes, links, listing order, modes, times and extended attributes | a run that changes a file or a directory from which a program has loaded code |
 //!
 //! Timers, futex queues, clocks and random streams are in our own memory. [`identity`](crate::identity) hides new
 //! inodes and times, and `remote` makes the calls that a process can only make itself.
 //!
-//! A copy can still tell that it is one from `d_ino`, `SO_PEERCRED`, its `uid_map`, and `getsid` in a session with
-//! several processes.
+//! A copy can still tell that it is one from `d_ino`, `SO_PEERCRED`, its `uid_map`, `getsid` in a session with
+//! several processes, the names and files of Unix sockets, and from what `/proc` says about grandchildren.
 
 mod content;
 mod descriptors;
 mod epoll;
 pub(crate) mod error;
 mod files;
+mod inotify;
+mod listeners;
 mod memory;
 mod objects;
 mod program;
@@ -32,6 +35,7 @@ mod threads;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -83,6 +87,7 @@ struct Halted {
     scheduler: Arc<Lock<Scheduler>>,
     root: Arc<Root>,
     threads: Vec<Stopped>,
+    watched: BTreeSet<PathBuf>,
 }
 
 impl Snapshot {
@@ -91,11 +96,18 @@ impl Snapshot {
         !driven().is_empty()
     }
 
-    /// Freezes all programs. This process cannot continue its run afterwards, even after an error.
+    /// Freezes all programs, and saves `others`: real files and directories of this process. This process cannot continue its run afterwards, even after an error.
     ///
     /// # Errors
     /// They have something that cannot be copied exactly.
-    pub fn take(inherited: &Inherited) -> Result<Self> {
+    pub fn take(inherited: &Inherited, others: &[PathBuf]) -> Result<Self> {
+        let maps = read("/proc/self/maps")?;
+        if let Some(path) = others.iter().find(|path| maps.contains(&*path.to_string_lossy())) {
+            return about(
+                "the test or a host",
+                refuse(format!("has mapped a file in {}", path.display())),
+            );
+        }
         let halted = driven().into_iter().map(Halted::new).collect::<Result<Vec<_>>>()?;
         let Some(store) = halted.first().map(|first| first.root.store.clone()) else {
             return about("no program", refuse("is running"));
@@ -114,7 +126,8 @@ impl Snapshot {
         let mapped = programs.iter().flat_map(|frozen| frozen.program.private_files());
         let mapped = BTreeSet::from_iter(mapped.map(|(file, _)| file));
         store.keep();
-        let mut files = Files::save(store, descriptors.nameless_files(), overlays, &mapped)?;
+        let mut files =
+            Files::save(store, others, descriptors.nameless_files(), overlays, &mapped)?;
         files.finish()?;
         Ok(Snapshot { programs, descriptors, files, repaired: stamp::now() })
     }
@@ -131,7 +144,10 @@ impl Snapshot {
             let mut scheduler = scheduler.lock();
             let descriptors = (&self.descriptors, &opened);
             let copies = program.copy(scheduler.listener(), descriptors, &mut originals);
-            about(name, copies.and_then(|copies| scheduler.adopt(&copies)))?;
+            about(
+                name,
+                copies.and_then(|(copies, stand_ins)| scheduler.adopt(&copies, stand_ins)),
+            )?;
         }
         originals.install();
         stamp::wait_until_after(self.repaired);
@@ -159,7 +175,8 @@ impl Halted {
     fn new(scheduler: Arc<Lock<Scheduler>>) -> Result<Self> {
         let mut locked = scheduler.lock();
         let shared = locked.shared();
-        let name = format!("the program on {}", shared.hostname);
+        let name = format!("{} on {}", locked.name(), shared.hostname);
+        let watched = std::mem::take(&mut locked.watched);
         let root = shared.root.and_then(|root| root.upgrade());
         let threads = match locked.obstacle() {
             Some(obstacle) => refuse(obstacle),
@@ -168,13 +185,19 @@ impl Halted {
         drop(locked);
         let threads = about(&name, threads)?;
         let root = about(&name, root.map_or_else(|| refuse("has no container"), Ok))?;
-        Ok(Halted { name, scheduler, root, threads })
+        Ok(Halted { name, scheduler, root, threads, watched })
     }
 
     fn holders(&self) -> impl Iterator<Item = Holder<'_>> {
         let root = format!("/proc/{}/root", self.threads[0].pid);
         let leaders = self.threads.iter().filter(|thread| thread.tid == thread.pid);
-        leaders.map(move |it| Holder { pid: it.pid, name: &self.name, root: root.clone().into() })
+        leaders.map(move |it| Holder {
+            pid: it.pid,
+            number: it.number,
+            name: &self.name,
+            root: root.clone().into(),
+            watched: &self.watched,
+        })
     }
 
     fn freeze(&self) -> Result<Frozen> {

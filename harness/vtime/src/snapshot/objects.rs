@@ -7,14 +7,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use rustix::event::{EventfdFlags, epoll, eventfd};
-use rustix::fs::{FileType, Mode, OFlags, SealFlags, SeekFrom, fcntl_get_seals, fcntl_getfl};
+use rustix::fs::{FileType, Mode, OFlags, SealFlags, SeekFrom, fcntl_get_seals};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, timerfd_create, timerfd_gettime,
     timerfd_settime,
 };
 
+use super::descriptors::Holder;
 use super::epoll::Members;
 use super::error::{Result, refuse};
+use super::inotify::Watches;
+use super::listeners::Listener;
+use super::sockets;
 use crate::kernel;
 
 /// The major number of `/dev/null`, `/dev/zero` and the like, which have no state.
@@ -33,6 +37,8 @@ pub(super) enum Object {
     },
     /// It is created together with its peer.
     Socket,
+    Listener(Listener),
+    Watches(Watches),
     PipeEnd,
     Counter {
         count: u64,
@@ -48,21 +54,24 @@ pub(super) enum Object {
 }
 
 impl Object {
-    /// Consumes what can be read from it, unless it is a socket or a pipe. `details` is its `fdinfo`, and `root`
-    /// the root directory of its process.
-    pub fn save(file: BorrowedFd<'_>, details: &str, root: &Path) -> Result<Self> {
+    /// Consumes what can be read from it, unless it is a socket or a pipe. `details` is its `fdinfo`.
+    pub fn save(file: BorrowedFd<'_>, details: &str, holder: &Holder<'_>) -> Result<Self> {
         let link = fs::read_link(path_of(file))?;
         let number = |name, radix| {
             let value = details.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
             u64::from_str_radix(value.unwrap_or_default().trim(), radix).map_err(io::Error::other)
         };
         Ok(match link.to_string_lossy().as_ref() {
-            _ if link.is_absolute() => save_file(file, &link, root, number("pos", 10)?)?,
+            _ if link.is_absolute() => save_file(file, &link, &holder.root, number("pos", 10)?)?,
             name if name.starts_with("pipe:") => Object::PipeEnd,
             name if name.starts_with("socket:") && number("scm_fds", 10).is_ok_and(|it| it > 0) => {
                 return refuse("is passing descriptors through a socket");
             }
-            name if name.starts_with("socket:") => Object::Socket,
+            name if name.starts_with("socket:") => match Listener::save(file, holder)? {
+                Some(listener) => Object::Listener(listener),
+                None => sockets::check(file).map(|()| Object::Socket)?,
+            },
+            "anon_inode:inotify" => Object::Watches(Watches::save(file, details, holder)?),
             "anon_inode:[eventpoll]" => Object::Epoll(Members::save(file, details)?),
             "anon_inode:[signalfd]" => Object::Signals(number("sigmask", 16)?),
             "anon_inode:[eventfd]" => Object::Counter {
@@ -100,10 +109,14 @@ impl Object {
     pub fn create(&self, flags: OFlags) -> Result<Option<OwnedFd>> {
         Ok(Some(match self {
             Object::Socket | Object::PipeEnd => return Ok(None),
+            Object::Listener(listener) => listener.create()?,
+            Object::Watches(watches) => watches.create()?,
             Object::Named { path, position } => reopen(path, flags, *position)?,
-            Object::Nameless { handle, position } => {
-                reopen(&path_of(handle.as_fd()), flags - OFlags::NOFOLLOW, *position)?
-            }
+            Object::Nameless { handle, position } => reopen(
+                &path_of(handle.as_fd()),
+                flags - OFlags::NOFOLLOW - OFlags::TMPFILE,
+                *position,
+            )?,
             Object::Counter { count, flags } => {
                 let counter = eventfd(0, *flags | EventfdFlags::CLOEXEC)?;
                 rustix::io::write(&counter, &count.to_le_bytes())?;
@@ -138,9 +151,9 @@ fn save_file(file: BorrowedFd<'_>, link: &Path, root: &Path, position: u64) -> R
     if is_simple && path.metadata().is_ok_and(is_there) {
         return Ok(Object::Named { path, position });
     }
-    // A run could give such a file a name or a seal, which nothing can take back.
-    let can_change_for_good = fcntl_getfl(file)?.contains(OFlags::TMPFILE)
-        || fcntl_get_seals(file).is_ok_and(|seals| !seals.contains(SealFlags::SEAL));
+    // A run could give such a file a seal, which nothing can take back.
+    let can_change_for_good =
+        fcntl_get_seals(file).is_ok_and(|seals| !seals.contains(SealFlags::SEAL));
     if is_simple && kind == FileType::RegularFile && status.st_nlink == 0 && !can_change_for_good {
         return Ok(Object::Nameless { handle: reopen(&path_of(file), OFlags::PATH, 0)?, position });
     }

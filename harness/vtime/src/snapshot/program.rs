@@ -5,7 +5,8 @@
 //! move to a user namespace of their own, in which their user has the same number.
 //!
 //! A fork is a child of the process whose memory it has. Only an orphan can get another parent, which is the first
-//! process of its namespace. So that process has to be the parent of all others.
+//! process of its namespace. The copy of any other stays a child of its template, and has a
+//! [stand-in](crate::scheduler::stand_ins).
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -24,6 +25,7 @@ use super::threads::Thread;
 use crate::identity::{FileId, Originals};
 use crate::kernel::{self, Listener, Tracee};
 use crate::scheduler::Stopped;
+use crate::scheduler::stand_ins::StandIn;
 use crate::task::read;
 
 const THREAD: i32 = libc::CLONE_VM
@@ -34,6 +36,10 @@ const THREAD: i32 = libc::CLONE_VM
     | libc::CLONE_SYSVSEM;
 /// The namespaces that each copy has for itself.
 const NAMESPACES: i32 = libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
+/// `CLONE_CLEAR_SIGHAND`. A stand-in needs no memory of its own, and must not run a handler.
+const STAND_IN: i64 = libc::CLONE_VM as i64 | 1 << 32;
+/// The numbers of stand-ins go down from this one, the highest on any machine.
+const NUMBER_MAX: i32 = 32_767;
 /// The most bytes that a template reads from a file of the kernel.
 const TEXT_MAX: usize = 16 * 1024;
 
@@ -60,17 +66,27 @@ struct Process {
     session: i32,
     group: i32,
     is_subreaper: u64,
+    /// The original's parent, unless it is the first process or a child of that.
+    parent: Option<i32>,
+    /// Its `struct sigaction` for `SIGCHLD`.
+    child_action: [u64; 4],
 }
+
+/// The stopped copies of a program's threads by the IDs of their originals, and the stand-ins among its processes.
+pub(super) type Copies = (BTreeMap<i32, i32>, Vec<StandIn>);
 
 impl Program {
     /// Turns stopped threads into templates. Their descriptors have to be saved before.
     pub fn save(threads: &[Stopped], listener: &Listener) -> Result<Self> {
         let leaders = Vec::from_iter(threads.iter().filter(|thread| thread.tid == thread.pid));
         let first = leaders[0].pid;
-        check_family(threads, &leaders)?;
+        let parents = find_parents(threads)?;
         let namespaces = [namespace(first, "user")?, namespace(first, "mnt")?];
         let mut saved = Saved::new();
-        let save = |leader: &&Stopped| Process::save(leader, threads, listener, &mut saved);
+        let save = |leader: &&Stopped| {
+            let parent = parents.get(&leader.pid).copied().filter(|it| *it != first);
+            Process::save(leader, parent, threads, listener, &mut saved)
+        };
         let processes = leaders.iter().map(save).collect::<Result<Vec<_>>>()?;
         let template = processes[0].template(listener);
         for table in ["/proc/sysvipc/sem", "/proc/sysvipc/msg"] {
@@ -82,7 +98,7 @@ impl Program {
         let last_number = read_inside(template, "/proc/sys/kernel/ns_last_pid")?;
         let last_number = last_number.trim().parse().map_err(io::Error::other)?;
         processes.iter().try_for_each(|process| process.release(listener))?;
-        gain_capabilities(&processes, listener)?;
+        gain_capabilities(&processes, &namespaces[0], listener)?;
         processes.iter().for_each(|process| Tracee(process.pid).detach_stopped());
         let proc_device = proc_device(first)?;
         Ok(Program { processes, namespaces, segments, last_number, proc_device })
@@ -107,13 +123,13 @@ impl Program {
         kernel::drop_cached_names(&self.namespaces, overlay)
     }
 
-    /// Creates stopped copies of all threads. Returns them by the IDs of their originals.
+    /// Creates stopped copies of all threads.
     pub fn copy(
         &self,
         listener: &Listener,
         descriptors: (&Descriptors, &Opened),
         originals: &mut Originals,
-    ) -> Result<BTreeMap<i32, i32>> {
+    ) -> Result<Copies> {
         for process in &self.processes {
             let template = Tracee(process.pid);
             template.seize()?;
@@ -122,13 +138,13 @@ impl Program {
         let forks = self.fork_all(listener)?;
         self.processes.iter().for_each(|process| Tracee(process.pid).detach_stopped());
         originals.devices.insert(proc_device(forks[0].0)?, self.proc_device);
-        let mut copies = BTreeMap::new();
+        let (mut copies, mut stand_ins) = Copies::default();
         for (process, fork) in self.processes.iter().zip(forks) {
             let fork = process.template(listener).beside(fork);
-            let threads = self.furnish(process, fork, descriptors)?;
+            let threads = self.furnish(process, fork, descriptors, &mut stand_ins)?;
             copies.extend(process.threads.iter().zip(threads).map(|(old, new)| (old.tid, new.0)));
         }
-        Ok(copies)
+        Ok((copies, stand_ins))
     }
 
     fn fork_all(&self, listener: &Listener) -> Result<Vec<Tracee>> {
@@ -147,19 +163,23 @@ impl Program {
         let is_covered = proc_device(first.pid)? != self.proc_device;
         kernel::renew_processes(&entered, is_covered, self.last_number)?;
         for process in others {
-            forks.push(self.fork_orphan(process, listener, results.of(call))?);
+            forks.push(self.fork_other(process, listener, results.of(call))?);
         }
         Ok(forks)
     }
 
-    /// `parent` is the copy of the first process, as the templates number it.
-    fn fork_orphan(&self, process: &Process, listener: &Listener, parent: u64) -> Result<Tracee> {
+    /// `first` is the copy of the first process, as the templates number it.
+    fn fork_other(&self, process: &Process, listener: &Listener, first: u64) -> Result<Tracee> {
         let template = process.template(listener);
         let mut batch = template.batch();
         process.memory.reset(template, &mut batch)?;
-        batch.call(Sysno::pidfd_open, &[parent, 0]);
+        batch.call(Sysno::pidfd_open, &[first, 0]);
         batch.call(Sysno::setns, &[FIRST_DESCRIPTOR, NAMESPACES as u64]);
         batch.call(Sysno::close, &[FIRST_DESCRIPTOR]);
+        if process.parent.is_some() {
+            batch.create(0, Some(process.threads[0].number));
+            return Ok(batch.run()?.created[0]);
+        }
         batch.create(libc::CLONE_VM, Some(self.last_number + 1));
         let mut batch = template.beside(batch.run()?.created[0]).batch();
         batch.create(0, Some(process.threads[0].number));
@@ -177,6 +197,7 @@ impl Program {
         process: &Process,
         fork: Remote<'_>,
         (descriptors, opened): (&Descriptors, &Opened),
+        stand_ins: &mut Vec<StandIn>,
     ) -> Result<Vec<Tracee>> {
         let (leader, others) = process.threads.split_first().expect("a process has a thread");
         let mut batch = fork.batch();
@@ -191,6 +212,16 @@ impl Program {
             batch.call(Sysno::setpgid, &[0, process.group as u64]);
         }
         batch.call(Sysno::prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, process.is_subreaper]);
+        if process.parent.is_some() {
+            let action = batch.put_words(&process.child_action);
+            batch.call(Sysno::rt_sigaction, &[libc::SIGCHLD as u64, action, 0, 8]);
+        }
+        let earlier = stand_ins.len();
+        for child in self.processes.iter().filter(|child| child.parent == Some(process.pid)) {
+            let (number, child) = (NUMBER_MAX - stand_ins.len() as i32, child.threads[0].number);
+            batch.create(STAND_IN, Some(number));
+            stand_ins.push(StandIn { tracee: None, number, child, site: leader.registers.rip });
+        }
         let directory = batch.put_path(&process.directory);
         batch.call(Sysno::chdir, &[directory]);
         process.memory.restore(&mut batch);
@@ -198,7 +229,9 @@ impl Program {
         for thread in others {
             batch.create(THREAD, Some(thread.number));
         }
-        let copies = [vec![fork.tracee], batch.run()?.created].concat();
+        let mut created = batch.run()?.created.into_iter();
+        stand_ins[earlier..].iter_mut().for_each(|stand_in| stand_in.tracee = created.next());
+        let copies = Vec::from_iter([fork.tracee].into_iter().chain(created));
         process.memory.fill_segments(fork)?;
         for (thread, copy) in process.threads.iter().zip(&copies) {
             thread.restore(fork.beside(*copy), thread.tid == process.pid)?;
@@ -216,6 +249,7 @@ impl Process {
     /// Also ends all threads but the first, and closes all descriptors.
     fn save(
         leader: &Stopped,
+        parent: Option<i32>,
         all: &[Stopped],
         listener: &Listener,
         saved: &mut Saved,
@@ -228,6 +262,9 @@ impl Process {
         let remote = Remote { tracee, scratch, listener };
         let own = all.iter().filter(|thread| thread.pid == pid);
         let threads = own.map(|it| Thread::save(it, remote)).collect::<Result<Vec<_>>>()?;
+        if parent.is_some() && threads.iter().any(|thread| thread.parent_death_signal != 0) {
+            return refuse("has a subprocess that asks for a signal when its parent ends");
+        }
         threads[1..].iter().try_for_each(|thread| thread.discard(remote))?;
 
         let directory = fs::read_link(format!("/proc/{pid}/cwd"))?;
@@ -235,6 +272,12 @@ impl Process {
         let is_subreaper = batch.put_words(&[0]);
         batch.call(Sysno::prctl, &[libc::PR_GET_CHILD_SUBREAPER as u64, is_subreaper]);
         let [session, group] = [Sysno::getsid, Sysno::getpgid].map(|it| batch.call(it, &[0]));
+        // A namespace ends only when all of its processes are reaped, and a template never runs.
+        let [ignore, child_action] =
+            [libc::SIG_IGN as u64, 0].map(|it| batch.put_words(&[it, 0, 0, 0]));
+        if parent.is_some() {
+            batch.call(Sysno::rt_sigaction, &[libc::SIGCHLD as u64, ignore, child_action, 8]);
+        }
         batch.call(Sysno::close_range, &[0, u32::MAX.into(), 0]);
         let results = batch.run()?;
         Ok(Process {
@@ -246,6 +289,8 @@ impl Process {
             session: results.of(session) as i32,
             group: results.of(group) as i32,
             is_subreaper: results.words::<1>(is_subreaper)?[0],
+            parent,
+            child_action: results.words(child_action)?,
         })
     }
 
@@ -263,49 +308,40 @@ impl Process {
     }
 }
 
-/// Checks that all processes are living children of the first thread, and share its container.
-fn check_family(threads: &[Stopped], leaders: &[&Stopped]) -> Result<()> {
-    let first = leaders[0].pid;
+/// Returns the parent of each subprocess. All of them have to be alive, and to share the container.
+fn find_parents(threads: &[Stopped]) -> Result<BTreeMap<i32, i32>> {
+    let mut parents = BTreeMap::new();
     for Stopped { tid, pid, .. } in threads {
-        let children = read(&format!("/proc/{pid}/task/{tid}/children"))?;
-        let expected = leaders[1..].iter().filter(|_| *tid == first).map(|it| it.pid.to_string());
-        if !children.split_whitespace().eq(expected) {
-            return refuse(
-                "has a subprocess that has ended or is not a child of its main thread; start the server \
-                 directly, or with `exec`",
-            );
+        for child in read(&format!("/proc/{pid}/task/{tid}/children"))?
+            .split_whitespace()
+            .flat_map(str::parse)
+        {
+            if threads.iter().all(|thread| thread.tid != child) {
+                let name = read(&format!("/proc/{child}/comm"))?;
+                return refuse(format!(
+                    "has not waited for its subprocess {}, which has ended",
+                    name.trim()
+                ));
+            }
+            parents.insert(child, *pid);
         }
-        let status = read(&format!("/proc/{tid}/status"))?;
-        let has_capabilities = !status.contains("CapPrm:\t0000000000000000");
         let users = |id: i32| fs::read_link(format!("/proc/{id}/ns/user"));
-        if has_capabilities || users(*tid)? != users(first)? {
-            return refuse("has capabilities or namespaces of its own");
+        if users(*tid)? != users(threads[0].pid)? {
+            return refuse("has namespaces of its own");
         }
     }
-    Ok(())
+    Ok(parents)
 }
 
-/// Moves the templates to a new user namespace.
-fn gain_capabilities(processes: &[Process], listener: &Listener) -> Result<()> {
-    let template = processes[0].template(listener);
-    let mut batch = template.batch();
-    let calls = [Sysno::geteuid, Sysno::getegid].map(|call| batch.call(call, &[]));
-    let results = batch.run()?;
-    let [users, groups] = calls.map(|call| format!("{0} {0} 1", results.of(call)));
-    let mut batch = template.batch();
+/// Moves the templates from the user namespace `old` to a new one.
+fn gain_capabilities(processes: &[Process], old: &OwnedFd, listener: &Listener) -> Result<()> {
+    let mut batch = processes[0].template(listener).batch();
+    let ids = [Sysno::geteuid, Sysno::getegid].map(|call| batch.call(call, &[]));
     batch.call(Sysno::unshare, &[libc::CLONE_NEWUSER as u64]);
-    for (name, text) in [("uid_map", users), ("gid_map", groups)] {
-        let arguments = [FIRST_DESCRIPTOR, batch.put(text.as_bytes()), text.len() as u64];
-        batch.with_file(
-            &Path::new("/proc/self").join(name),
-            libc::O_WRONLY,
-            Sysno::write,
-            &arguments,
-        );
-    }
     // Nothing traces a template between runs, so only this ends it if we are killed.
     batch.call(Sysno::prctl, &[libc::PR_SET_PDEATHSIG as u64, libc::SIGKILL as u64]);
-    batch.run()?;
+    let results = batch.run()?;
+    kernel::map_ids(old, processes[0].pid, ids.map(|call| results.of(call)))?;
     for process in &processes[1..] {
         let mut batch = process.template(listener).batch();
         let arguments = [FIRST_DESCRIPTOR, libc::CLONE_NEWUSER as u64];

@@ -133,8 +133,10 @@ impl<'a> Batch<'a> {
     }
 
     /// Adds a `clone3`. The new thread or process gets `number` in its namespace, if that is given.
-    pub fn create(&mut self, flags: i32, number: Option<i32>) -> usize {
-        let signal = if flags & libc::CLONE_THREAD == 0 { libc::SIGCHLD as u64 } else { 0 };
+    pub fn create(&mut self, flags: impl Into<i64>, number: Option<i32>) -> usize {
+        let flags = flags.into();
+        let signal =
+            if flags & i64::from(libc::CLONE_THREAD) == 0 { libc::SIGCHLD as u64 } else { 0 };
         let [numbers, count] = number.map_or([0, 0], |it| [self.put(&it.to_le_bytes()), 1]);
         // A `struct clone_args`, up to `set_tid_size`.
         let arguments = [flags as u64, 0, 0, 0, signal, 0, 0, 0, numbers, count];

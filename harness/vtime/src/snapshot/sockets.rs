@@ -1,4 +1,4 @@
-//! Pairs of Unix sockets, which include all TCP and UDP sockets of a program.
+//! Pairs of Unix sockets, which include all TCP and UDP sockets of a program. A copy of an accepted connection has no name.
 //!
 //! Whether a write blocks depends on the memory that the kernel has charged for the unread bytes, and a buffer that was
 //! read in part counts in full. So a copy gets as much padding in front of its bytes as makes the charge equal.
@@ -12,7 +12,7 @@ use rustix::net::{
 };
 
 use super::error::{Result, refuse};
-use crate::kernel::unread_by_peer;
+use crate::kernel::{low_water, set_low_water, unread_by_peer};
 
 /// More than one buffer of the kernel or one message can hold.
 const MESSAGE_MAX: usize = 256 * 1024;
@@ -33,6 +33,7 @@ struct End {
     events: PollFlags,
     /// For sending and for receiving.
     buffer_sizes: [usize; 2],
+    low_water: i32,
     /// The memory that it is charged for what its peer has not read.
     charge: i32,
     /// The writes of its peer that it has not read, after the padding.
@@ -66,18 +67,30 @@ pub(super) fn save(sockets: &[BorrowedFd<'_>]) -> Result<Vec<Pair>> {
     Ok(pairs)
 }
 
+/// Refuses a socket that cannot be one end of a pair.
+pub(super) fn check(socket: BorrowedFd<'_>) -> Result<()> {
+    let is_pair = sockopt::socket_domain(socket)? == AddressFamily::UNIX
+        && sockopt::socket_type(socket)? != SocketType::DGRAM
+        && !sockopt::socket_passcred(socket)?
+        && net::getpeername(socket).is_ok();
+    if !is_pair {
+        let addresses = [net::getsockname(socket).ok(), net::getpeername(socket).ok().flatten()];
+        let path = addresses.into_iter().flatten().find_map(|it| {
+            Some(format!(
+                ": {}",
+                String::from_utf8_lossy(net::SocketAddrUnix::try_from(it).ok()?.path_bytes()?)
+            ))
+        });
+        return refuse(format!(
+            "has a socket that is not TCP, UDP or a Unix stream{}",
+            path.unwrap_or_default()
+        ));
+    }
+    Ok(())
+}
+
 impl End {
     fn describe(index: usize, socket: BorrowedFd<'_>) -> Result<Self> {
-        let is_unnamed =
-            |address: net::SocketAddrAny| address.addr_len() as usize == size_of::<AddressFamily>();
-        let is_pair = sockopt::socket_domain(socket)? == AddressFamily::UNIX
-            && sockopt::socket_type(socket)? != SocketType::DGRAM
-            && !sockopt::socket_passcred(socket)?
-            && is_unnamed(net::getsockname(socket)?)
-            && net::getpeername(socket).is_ok_and(|peer| peer.is_none_or(is_unnamed));
-        if !is_pair {
-            return refuse("has a socket that is not TCP, UDP or one of a pair of Unix streams");
-        }
         Ok(End {
             index,
             events: events(socket),
@@ -85,6 +98,7 @@ impl End {
                 sockopt::socket_send_buffer_size(socket)?,
                 sockopt::socket_recv_buffer_size(socket)?,
             ],
+            low_water: low_water(socket)?,
             charge: unread_by_peer(socket),
             queue: Vec::new(),
             padding: 0,
@@ -136,6 +150,9 @@ impl Pair {
             }
         }
         for (end, socket) in self.ends.iter().zip(&sockets) {
+            if end.low_water != 1 {
+                set_low_water(socket.as_fd(), end.low_water)?;
+            }
             if end.events.contains(PollFlags::RDHUP) {
                 net::shutdown(socket, Shutdown::Read)?;
             }
@@ -185,7 +202,7 @@ impl Pair {
     }
 }
 
-fn events(socket: BorrowedFd<'_>) -> PollFlags {
+pub(super) fn events(socket: BorrowedFd<'_>) -> PollFlags {
     let mut entry = [PollFd::new(&socket, PollFlags::RDHUP)];
     _ = rustix::io::retry_on_intr(|| poll(&mut entry, Some(&Timespec::default())));
     entry[0].revents()

@@ -50,8 +50,10 @@ fn permission_that_only_an_error_needs_is_found() {
 
 #[test]
 fn summary_lists_unused_permissions_and_left_out_webhooks() {
-    let coverage =
-        test(OnError::Retry).install("deploy").schedules(5).coverage().expect("no violation");
+    let test = || test(OnError::Retry).install("deploy").schedules(5);
+    let failure = test().coverage().expect_err("it is inconclusive").to_string();
+    assert!(failure.contains("the webhook databases.example.com has not judged"), "{failure}");
+    let coverage = test().skip_check("missing-code").coverage().expect("no violation");
     assert_eq!(
         Vec::from_iter(&coverage.unused_permissions),
         ["delete secrets (Role default/credentials)"]

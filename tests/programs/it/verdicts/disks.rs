@@ -158,7 +158,7 @@ fn exit_is_excused_only_soon_after_a_failed_call_or_on_a_broken_disk() {
         serve_with(transfer, String::new);
     }
     require!();
-    let run = |(broken, paused, idle)| {
+    let run = |(broken, paused, idle): (bool, u64, u64)| {
         sim().try_run(async move |sim: Sim| {
             sim.program("db", Program::function(main)).await;
             let fault = sim.full_disk("db");

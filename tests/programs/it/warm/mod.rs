@@ -1,5 +1,7 @@
 //! A search starts its runs from a snapshot, if that gives the same results as a cold start.
 
+use std::fs;
+use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -56,6 +58,93 @@ fn copy_has_the_kernel_state_of_its_original() {
             note_response(sim, "/use/twice").await
         });
         assert_warm(&search, 6);
+    });
+}
+
+#[test]
+fn copy_of_a_grandchild_has_its_listeners_watches_and_children() {
+    require!(PYTHON);
+    verify(|| {
+        let search = sim().budget(10).search(async |sim| {
+            let program = shell("(\"$0\" -S family.py; echo $?); true").arg(which(PYTHON));
+            let program = program.file("server.py", include_str!("server.py"));
+            sim.program("app", program.file("family.py", include_str!("family.py"))).await;
+            sim.chaos("app", &[Chaos::Pause, Chaos::Kill, Chaos::Terminate]);
+            note_response(sim, "/use/once").await?;
+            note_response(sim, "/use/twice").await
+        });
+        assert_warm(&search, 6);
+    });
+}
+
+fn which(name: &str) -> std::path::PathBuf {
+    let path = std::env::var_os("PATH").unwrap();
+    std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.exists()).unwrap()
+}
+
+#[test]
+fn files_that_the_test_has_written_before_chaos_are_restored() {
+    require!();
+    verify(|| {
+        let search = sim().budget(10).search(async |sim| {
+            let (directory, mut single) = (tempfile::tempdir()?, tempfile::NamedTempFile::new()?);
+            let paths =
+                [directory.path(), &sim.dir("app"), &sim.dir("test")].map(|it| it.join("a"));
+            paths.iter().try_for_each(|path| fs::write(path, "old"))?;
+            single.write_all(b"old")?;
+            sim.program("app", ledger::ledger()).await;
+            sim.chaos("app", &[Chaos::Pause]);
+            note_response(sim, "/balances").await?;
+            single.write_all(b"new")?;
+            assert_eq!(fs::read(single.path())?, b"oldnew");
+            for path in paths {
+                assert!(fs::read(&path)? == b"old" && !path.with_extension("new").exists());
+                sim.note("age", path.metadata()?.modified()?.elapsed()?);
+                fs::write(&path, "new")
+                    .and_then(|()| fs::rename(&path, path.with_extension("new")))?;
+            }
+            Ok(())
+        });
+        assert_warm(&search, 6);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn ordinary_servers_start_warm() {
+    require!(installed(), "nginx", "npm", "gunicorn", "pytest");
+    let nginx = "daemon off; pid pid; error_log stderr; worker_processes 2; events {}
+        http { access_log off; client_body_temp_path /tmp; proxy_temp_path /tmp; fastcgi_temp_path /tmp;
+        uwsgi_temp_path /tmp; scgi_temp_path /tmp; server { listen 80; return 200 ok; } }";
+    let node = "require('fs').watch('.', () => {}); require('http').createServer((_, it) => it.end('ok')).listen(80)";
+    let package = r#"{"scripts": {"start": "node app.js; true"}}"#;
+    let wsgi = "def app(_, start):\n    start('200 OK', [])\n    return [b'ok']";
+    let suite = "from server import serve\ndef test_it():\n    serve({'use': print})";
+    verify(|| {
+        for program in [
+            Program::new("nginx")
+                .args(["-e", "stderr", "-p", "/data", "-c", "conf"])
+                .file("conf", nginx),
+            Program::new("npm")
+                .args(["start", "--offline"])
+                .file("package.json", package)
+                .file("app.js", node),
+            Program::new("gunicorn").args(["-b", ":80", "-w", "2", "app:app"]).file("app.py", wsgi),
+            Program::new("pytest")
+                .file("test_a.py", suite)
+                .file("server.py", include_str!("server.py")),
+        ] {
+            let search = sim().budget(6).search(async |sim| {
+                let postgres =
+                    anatomy_cluster::Postgres::new().set("unix_socket_directories", "/tmp");
+                sim.program("db", postgres).await;
+                sim.program("app", program.clone()).await;
+                sleep(secs(5)).await;
+                sim.chaos("app", &[Chaos::Pause, Chaos::Terminate]);
+                note_response(sim, "/use/it").await
+            });
+            assert_warm(&search, 3);
+        }
     });
 }
 
@@ -162,14 +251,14 @@ fn input_before_chaos_gets_its_own_snapshot() {
 fn state_that_cannot_be_copied_makes_the_search_cold_and_says_why() {
     require!();
     let search = sim().budget(4).search(async |sim| {
-        sim.program("app", shell("(sleep 9999; true); true"));
+        sim.program("app", shell("exec sleep 9999 3</proc/version"));
         sleep(secs(1)).await;
         sim.chaos("app", &[Chaos::Kill, Chaos::Pause]);
         sleep(secs(5)).await;
         Ok(())
     });
     assert_eq!(search.runs, 4);
-    assert_contains(search, "no warm starts, because the program on app has a subprocess");
+    assert_contains(search, "no warm starts, because sleep on app has opened /proc/version");
 }
 
 /// A cold run is a child of the search's worker, and a warm one is a grandchild.

@@ -10,6 +10,7 @@
 //! * After a difference or an obstacle, all runs are cold.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
@@ -63,6 +64,19 @@ struct Origin {
     stream: UnixStream,
     /// The number of its orders so far.
     orders: usize,
+    _files: TemporaryFiles,
+}
+
+/// The list of an origin's temporary files. They are removed after its process has ended.
+struct TemporaryFiles(PathBuf);
+
+impl Drop for TemporaryFiles {
+    fn drop(&mut self) {
+        let paths = serde_json::from_slice::<Vec<PathBuf>>(&fs::read(&self.0).unwrap_or_default());
+        for path in paths.iter().flatten().chain([&self.0]) {
+            _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
+        }
+    }
 }
 
 enum Step {
@@ -288,12 +302,13 @@ impl Origin {
     fn start(stem: &Path, run: &Run<'_>, baseline: &Order) -> io::Result<Self> {
         let (stream, _other) = UnixStream::pair()?;
         let name = format!("origin-{}", stem.file_name().unwrap_or_default().display());
+        let list = stem.with_file_name(format!("{name}-files"));
         let process = Process::start(&stem.with_file_name(name), false, || {
             #[cfg(feature = "programs")]
-            origin::become_origin(_other);
+            origin::become_origin(_other, list.clone());
             run(&baseline.schedule, baseline.detail)
         })?;
-        Ok(Origin { process, stream, orders: 0 })
+        Ok(Origin { process, stream, orders: 0, _files: TemporaryFiles(list) })
     }
 }
 

@@ -46,26 +46,30 @@ pub(crate) use copies::{become_origin, serve};
 #[cfg(feature = "programs")]
 mod copies {
     use std::os::unix::net::UnixStream;
+    use std::path::{Path, PathBuf};
 
     use harness_env::Lock;
     use harness_sim::fork::{self, Forked, Paused};
+    use harness_sim::posix::footprint;
+    use harness_sim::posix::kept::{Kept, temporary_files};
     use harness_vtime::{Inherited, Snapshot};
 
     use super::{Order, Reply, receive, send};
     use crate::state::directory::directory;
 
-    static DRIVER: Lock<Option<(UnixStream, Inherited)>> = Lock::new(None);
+    static DRIVER: Lock<Option<(UnixStream, Inherited, PathBuf)>> = Lock::new(None);
 
-    /// Makes the next run of this process an origin.
-    pub(crate) fn become_origin(driver: UnixStream) {
+    /// Makes the next run of this process an origin. That never ends its test, so it lists its temporary files in the
+    /// file `list`, for the driver to remove.
+    pub(crate) fn become_origin(driver: UnixStream, list: PathBuf) {
         let inherited = Inherited::now().expect("a search has read /proc before");
-        *DRIVER.lock() = Some((driver, inherited));
+        *DRIVER.lock() = Some((driver, inherited, list));
     }
 
     /// In an origin, this returns only in the copies, each with its order. In any other run it returns `None`.
     pub(crate) fn serve() -> Option<Order> {
-        let (driver, inherited) = DRIVER.lock().take()?;
-        fork::pause(move |paused| match copy_for_each_order(paused, &driver, &inherited) {
+        let (driver, inherited, list) = DRIVER.lock().take()?;
+        fork::pause(move |paused| match copy_for_each_order(paused, &driver, &inherited, &list) {
             Ok(order) => Some(order),
             Err(error) => {
                 _ = send(&driver, &Reply::Err(error.0));
@@ -87,16 +91,26 @@ mod copies {
         paused: &Paused,
         driver: &UnixStream,
         inherited: &Inherited,
+        list: &Path,
     ) -> Result<Order, Refusal> {
+        let directory = directory();
+        let mut files = temporary_files();
+        files.retain(|path| !directory.owns(path));
+        std::fs::write(list, serde_json::to_string(&files)?)?;
         paused.check()?;
-        if directory().exists() {
-            return Err("a host or a pod has files outside of a program's disk".into());
-        }
-        let mut snapshot = Snapshot::take(inherited)?;
+        files.extend(directory.root());
+        let is_restored =
+            |path: &Path| directory.owns(path) || files.iter().any(|top| path.starts_with(top));
+        footprint::describe(is_restored).map_or(Ok(()), Err)?;
+        let mut snapshot = Snapshot::take(inherited, &files)?;
+        let kept = Kept::new(files);
         loop {
             let order = receive(driver)?;
             match paused.check()?.fork()? {
-                Forked::Copy => return Ok(snapshot.resume().map(|()| order)?),
+                Forked::Copy => {
+                    kept.adopt();
+                    return Ok(snapshot.resume().map(|()| order)?);
+                }
                 Forked::Ended(status) if status.success() => snapshot.repair()?,
                 Forked::Ended(_) => fork::exit(1),
             }

@@ -17,7 +17,6 @@ use harness_env::Lock;
 use rustix::process::Pid;
 
 use super::{Quiet, die_with_parent, exit, wait_for};
-use crate::posix;
 use crate::state::current;
 use crate::thread::os::current_thread;
 use crate::thread::role::{Role, role, unsimulated};
@@ -72,12 +71,6 @@ impl Paused {
         let Ok(_quiet) = Quiet::with_waiter() else {
             return Err("the test has a thread or an unfinished `spawn_blocking` job");
         };
-        if posix::has_changed_files() {
-            return Err("the test or a host has changed a real file");
-        }
-        if posix::footprint::has_helpers() {
-            return Err(posix::footprint::HELPERS);
-        }
         Ok(Copyable { paused: self, _quiet })
     }
 }
@@ -119,7 +112,7 @@ impl Copyable<'_> {
         }
         let ending = ENDING.lock().take();
         if ending.is_none() && self.paused.has_filter {
-            posix::deny_raw_sockets();
+            crate::posix::deny_raw_sockets();
         }
         Ok(ending.transpose()?.map_or(Forked::Copy, Forked::Ended))
     }

@@ -314,7 +314,7 @@ pub(crate) struct FileId {
 }
 
 impl FileId {
-    fn at(path: &Path) -> Option<Self> {
+    pub fn at(path: &Path) -> Option<Self> {
         let found = unsimulated(|| path.metadata()).ok()?;
         Some(FileId { device: found.dev(), inode: found.ino() })
     }

@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn violations_are_ordered_by_precedence() {
-        let all = lines(&[], Some("user"), &[Fallback, Leading, Cause]);
+        let all = lines(&["crashes", "worker-crashes"], Some("user"), &[Fallback, Leading, Cause]);
         assert_eq!(all, ["cause", "also, leading", "  also, user"]);
         assert_eq!(lines(&[], Some("cause"), &[Cause]), ["cause"]);
         assert_eq!(lines(&[], None, &[Fallback]), ["fallback"]);

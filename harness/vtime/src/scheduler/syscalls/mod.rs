@@ -153,6 +153,19 @@ impl Scheduler {
                 self.signals.note_sent();
                 CONTINUE
             }
+            Call::getppid => Effect::Reply(
+                self.parent_of_stand_in(index)
+                    .map_or(Reply::Continue, |it| Reply::Return(it.into())),
+            ),
+            Call::inotify_add_watch => {
+                let path = process.read_path(second)?;
+                self.watched.extend(self.threads[index].task.absolute(libc::AT_FDCWD, &path));
+                CONTINUE
+            }
+            Call::mq_open => {
+                self.has_queues = true;
+                CONTINUE
+            }
             Call::getgroups => self.list_groups(index, first as i32, second)?,
             Call::arch_prctl => {
                 let pid = self.threads[index].pid;

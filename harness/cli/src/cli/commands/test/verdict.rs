@@ -397,7 +397,7 @@ mod tests {
         let invocation =
             Invocation::new(line.split(' ').map(str::to_owned).collect(), Some(7), false);
         let expected =
-            r"anatomy test --apply a --seed=7 --replay 'kill@GET it'\''s' -- ./m --json x";
+            r#"anatomy test --apply a --seed=7 --replay "kill@GET it's" -- ./m --json x"#;
         assert_eq!(invocation.replay("kill@GET it's"), expected);
     }
 }
