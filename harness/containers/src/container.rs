@@ -105,7 +105,7 @@ impl Container {
         let stop_signal = program.image.stop_signal;
         let (inbox, inputs) = unbounded_channel();
         let state = State {
-            surroundings: supervisor.container().map(|inside| (Arc::new(program), inside)),
+            surroundings: Some((Arc::new(program), supervisor.container())),
             members: vec![supervisor.child.join(&pod.interface)],
             ..State::default()
         };

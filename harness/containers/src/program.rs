@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -147,17 +146,8 @@ impl Program {
 
     /// Returns the path of a program in the container.
     fn find(&self, name: &OsStr) -> Option<PathBuf> {
-        let is_program = |path: &PathBuf| {
-            let file = self.root.find(path).and_then(|place| place.metadata().ok());
-            file.is_some_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
-        };
-        let folders = match name.as_encoded_bytes().contains(&b'/') {
-            true => vec![PathBuf::new()],
-            false => {
-                std::env::split_paths(self.variables.get(OsStr::new("PATH"))?.as_ref()?).collect()
-            }
-        };
-        folders.into_iter().map(|folder| self.directory.join(folder).join(name)).find(is_program)
+        let search_path = self.variables.get(OsStr::new("PATH")).and_then(Option::as_deref);
+        harness_programs::contents::find_program(&self.root, name, search_path, &self.directory)
     }
 
     /// Prepares the start of a command, and returns the path of its program. Errors have the words of runc.

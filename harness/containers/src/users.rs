@@ -1,10 +1,11 @@
 //! The user of a container. Follows `verifyRunAsNonRoot` of the kubelet, and `WithUser` of containerd.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 
 use harness_programs::Image;
+use harness_programs::contents::find_memberships;
+pub(crate) use harness_programs::contents::{USERS, find_entry, find_home};
 use harness_vtime::{Groups, Root};
 use mini_apiserver::kubelet::engine::{ContainerConfig, Volume};
 use mini_apiserver::rest_client::accessors;
@@ -12,7 +13,6 @@ use serde_json::Value;
 
 /// The user of a command under `runAsNonRoot`: that of the distroless images.
 const NON_ROOT: u32 = 65532;
-pub(crate) const USERS: &str = "/etc/passwd";
 
 /// Returns why `runAsNonRoot` does not allow the user of an image. The kubelet does not look names up.
 pub(crate) fn find_violation(image: &Image, config: &ContainerConfig) -> Option<String> {
@@ -71,13 +71,8 @@ pub(crate) fn find_groups(
     let context = &config.pod.object["spec"]["securityContext"];
     let given = accessors::items(context, "/supplementalGroups").iter().filter_map(number);
     let mut members = BTreeSet::from_iter(given.chain(volume_group(config)).chain([group]));
-    if context["supplementalGroupsPolicy"] != "Strict"
-        && let Some(entry) = find_entry(root, Path::new(USERS), &user.to_string())
-    {
-        let has_user =
-            |it: &Vec<String>| it.get(3).is_some_and(|it| it.split(',').any(|it| it == entry[0]));
-        let lines = entries(root, Path::new("/etc/group")).into_iter().filter(has_user);
-        members.extend(lines.filter_map(|it| it[2].parse::<u32>().ok()));
+    if context["supplementalGroupsPolicy"] != "Strict" {
+        members.extend(find_memberships(root, user));
     }
     let volumes = config.mounts.iter().map(|mount| {
         let group = volume_group(config).filter(|_| !matches!(mount.volume, Volume::Node(_)));
@@ -89,25 +84,4 @@ pub(crate) fn find_groups(
 
 fn number(id: &Value) -> Option<u32> {
     id.as_u64()?.try_into().ok()
-}
-
-/// Returns the home of a user. A volume can have replaced the list of users.
-pub(crate) fn find_home(root: &Root, user: u32) -> String {
-    let entry = find_entry(root, Path::new(USERS), &user.to_string()).unwrap_or_default();
-    entry.into_iter().nth(5).unwrap_or_else(|| "/".to_owned())
-}
-
-/// Returns the fields of a line of `/etc/passwd` or `/etc/group`, by its first field or by the number in its third.
-pub(crate) fn find_entry(root: &Root, file: &Path, name: &str) -> Option<Vec<String>> {
-    let number = name.parse::<u32>().ok();
-    entries(root, file).into_iter().find(|it| match number {
-        Some(_) => it.get(2).and_then(|own| own.parse().ok()) == number,
-        None => it[0] == name,
-    })
-}
-
-fn entries(root: &Root, file: &Path) -> Vec<Vec<String>> {
-    let bytes = root.find(file).filter(|it| it.is_file()).and_then(|it| fs::read(it).ok());
-    let fields = |line: &str| line.trim().split(':').map(str::to_owned).collect();
-    String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().map(fields).collect()
 }

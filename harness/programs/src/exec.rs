@@ -45,9 +45,9 @@ impl Container {
 }
 
 impl Supervisor {
-    /// Returns its container, unless it has none or has ended.
-    pub fn container(&self) -> Option<Container> {
-        Some(Container { interior: self.child.interior().ok()?, life: self.life.subscribe() })
+    /// Returns its container.
+    pub fn container(&self) -> Container {
+        Container { interior: self.child.interior(), life: self.life.subscribe() }
     }
 
     /// After the end of a command: runs what it has started in the background, which stays in the container.

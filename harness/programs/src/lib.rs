@@ -7,6 +7,7 @@
 //! | module | content |
 //! |---|---|
 //! | `spec`, `executable`, `image` | a command, and its files: those of this machine, or those of an image |
+//! | `contents` | the programs and the users in a file system |
 //! | `machine` | a disk and the root file systems around it, from one boot to the next |
 //! | `supervisor`, `exec`, `pipes` | a running program, and the commands among its processes |
 //! | `ending`, `crashes`, `log`, `ansi` | how it has ended, and what it has printed |
@@ -14,6 +15,7 @@
 
 pub mod ansi;
 mod cache;
+pub mod contents;
 mod crashes;
 mod ending;
 mod exceptions;
@@ -34,7 +36,7 @@ pub use ending::Ending;
 pub use exec::Container;
 pub use executable::{Executable, own_path, warm_up};
 #[cfg(feature = "images")]
-pub use image::Image;
+pub use image::{Health, IMAGES_VARIABLE, Image, parse_signal};
 pub use log::{Line, Log};
 pub use machine::{Machine, new_store, require_namespaces};
 pub use offline::run_offline;

@@ -99,8 +99,16 @@ impl Machine {
     /// # Errors
     /// The store is full.
     pub fn root(&self, base: &Base, hosts: &str) -> io::Result<Root> {
+        let mut root = self.root_without_disk(base, hosts)?;
+        self.disk.mount(&mut root).map(|()| root)
+    }
+
+    /// The same without [`Disk::PATH`].
+    ///
+    /// # Errors
+    /// The store is full.
+    pub fn root_without_disk(&self, base: &Base, hosts: &str) -> io::Result<Root> {
         let mut root = Root::new(self.store.clone(), self.store.new_name(), base)?;
-        self.disk.mount(&mut root)?;
         root.add_file(Path::new("/etc/hosts"), hosts)?;
         root.add_file(Path::new("/etc/resolv.conf"), RESOLVER)?;
         Ok(root)

@@ -37,6 +37,7 @@ pub(crate) struct Equipment {
     pub has_own_address: bool,
     pub has_disk: bool,
     pub has_points: bool,
+    pub has_users: bool,
 }
 
 macro_rules! calls {
@@ -92,6 +93,10 @@ calls! {
     io_uring_setup = 425, futex_waitv = 449, futex_wait = 455,
     // Owners of files and groups, in a container.
     chown = 92, fchown = 93, lchown = 94, fchownat = 260, getgroups = 115,
+    // Users and groups, in a container that starts as root.
+    getuid = 102, geteuid = 107, getresuid = 118, setuid = 105, setreuid = 113, setresuid = 117, setfsuid = 122,
+    getgid = 104, getegid = 108, getresgid = 120, setgid = 106, setregid = 114, setresgid = 119, setfsgid = 123,
+    setgroups = 116,
     // Changes to the files of a disk.
     write = 1, pwrite64 = 18, writev = 20, pwritev = 296, pwritev2 = 328, sendfile = 40, splice = 275,
     copy_file_range = 326, fallocate = 285, ftruncate = 77, truncate = 76, mmap = 9,
@@ -133,6 +138,14 @@ impl Call {
         [&content[..], &others, &names, &last].iter().any(|calls| calls.contains(&self))
     }
 
+    pub fn is_about_users(self) -> bool {
+        use Call::*;
+        matches!(
+            self,
+            getuid | geteuid | getresuid | setuid | setreuid | setresuid | setfsuid | setgroups
+        ) || matches!(self, getgid | getegid | getresgid | setgid | setregid | setresgid | setfsgid)
+    }
+
     /// Returns whether the call can give another thread a signal.
     pub fn sends_signal(self) -> bool {
         use Call::*;
@@ -172,7 +185,7 @@ impl Call {
     /// Returns the conditions under which the scheduler gets the call, or `None` if it never does. Without any, it gets
     /// every one.
     fn rules(self, equipment: Equipment) -> Option<Vec<SeccompRule>> {
-        let Equipment { has_own_address, has_disk, has_points } = equipment;
+        let Equipment { has_own_address, has_disk, has_points, has_users } = equipment;
         let condition = |index, size, comparison, value| {
             SeccompCondition::new(index, size, comparison, value).expect("a call has six arguments")
         };
@@ -190,6 +203,7 @@ impl Call {
             Call::prctl => vec![vec![int(0, Eq, libc::PR_SET_DUMPABLE as u64), int(1, Eq, 0)]],
             Call::splice if has_own_address => Vec::new(),
             _ if self.is_about_files() && !has_disk => return None,
+            _ if self.is_about_users() && !has_users => return None,
             Call::mmap => {
                 let (writable, shared) = (libc::PROT_WRITE as u64, libc::MAP_SHARED as u64);
                 let sharing = MaskedEq(shared | libc::MAP_ANONYMOUS as u64);

@@ -410,6 +410,10 @@ impl Launch {
             filter: calls::filter(calls::Equipment {
                 has_own_address: self.has_own_address,
                 has_disk: self.disk.is_some(),
+                has_users: self
+                    .site
+                    .as_ref()
+                    .is_some_and(|(site, _)| site.first_credentials(&self.groups).is_some()),
                 has_points: !self.points.patterns.is_empty(),
             }),
             container,
@@ -438,7 +442,7 @@ impl Launch {
         self.site.iter().for_each(|(site, _)| site.share(&mut shared));
         shared.recorder = self.recorder;
         let is_guest = matches!(self.site, Some((Site::Running(_), _)));
-        let mut life = Life::new(pid, pidfd, self.shared).to("start /bin/sh")?;
+        let mut life = Life::new(pidfd, self.shared).to("start /bin/sh")?;
         life.site = self.site.map(|(site, _)| site);
         let output = terminal
             .as_ref()

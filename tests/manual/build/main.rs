@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// What the fragments of a page take for granted. `any()` has every type, and `it/stubs.rs` has the missing crates.
-const CONTEXTS: [(&str, &str); 6] = [
+const CONTEXTS: [(&str, &str); 7] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};
@@ -20,6 +20,7 @@ const CONTEXTS: [(&str, &str); 6] = [
         "let listener = any();
          let stop = std::future::pending::<()>();",
     ),
+    ("docs/library/images.md", "use anatomy_cluster::{Chaos, Program};"),
     ("docs/library/programs.md", "use anatomy_cluster::{Postgres, Program, Redis};"),
     (
         "docs/library/search.md",

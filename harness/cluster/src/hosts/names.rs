@@ -54,6 +54,15 @@ impl Names {
         self.publish(name.to_owned(), hosts.iter().map(|host| world().ip(host)).collect());
     }
 
+    #[cfg(feature = "images")]
+    pub fn add_addresses(&self, name: &str, addresses: impl Iterator<Item = IpAddr>) {
+        let mut published = self.published.borrow_mut();
+        let all = published.entry(name.to_owned()).or_default();
+        all.extend(addresses);
+        all.sort();
+        all.dedup();
+    }
+
     pub fn look_up(&self, env: &Env, name: &str) -> Lookup {
         let caller = units().caller();
         let pod = caller.as_ref().and_then(|unit| unit.pod.as_ref());

@@ -12,7 +12,7 @@ const AFTER_A_FAULT: usize = 12;
 /// Keeps only the first and the last of the entries that differ only in numbers, as in a crash loop. If that is
 /// not enough, it keeps the first fault with its consequences, and the end.
 pub(super) fn fold(lines: Vec<Line>, first_fault: Option<Duration>) -> Vec<Line> {
-    if lines.len() <= SHOWN_ENTRIES {
+    if lines.iter().map(|line| line.text.lines().count()).sum::<usize>() <= SHOWN_ENTRIES {
         return lines;
     }
     let shape = |line: &Line| line.text.replace(|letter: char| letter.is_ascii_digit(), "");

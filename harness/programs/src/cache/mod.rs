@@ -15,7 +15,7 @@ const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
 
 static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
 
-fn hash(value: impl Hash) -> u64 {
+pub(crate) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -26,7 +26,7 @@ pub fn set_cache_directory(directory: PathBuf) {
     _ = DIRECTORY.set(directory);
 }
 
-fn cache_directory() -> io::Result<PathBuf> {
+pub(crate) fn cache_directory() -> io::Result<PathBuf> {
     let given = std::env::var_os(CACHE_VARIABLE).filter(|path| !path.is_empty());
     match given.map(PathBuf::from).or(DIRECTORY.get().cloned()) {
         Some(path) => Ok(path),

@@ -1,6 +1,8 @@
 //! What runs for an image: a saved one from an `archive`, a root file system in a folder, or a command of this machine.
 
 mod archive;
+mod launch;
+mod library;
 mod signal;
 
 use std::collections::BTreeMap;
@@ -12,7 +14,10 @@ use std::time::Duration;
 use harness_vtime::{Base, Isolation, Store};
 
 use crate::spec::Spec;
-use archive::Archive;
+pub use archive::Health;
+use archive::{Archive, Config};
+pub use library::IMAGES_VARIABLE;
+pub use signal::parse as parse_signal;
 
 /// The `PATH` of a container whose image has none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -38,6 +43,10 @@ pub struct Image {
     pub directory: PathBuf,
     /// By name or number. Only an archive has one.
     pub user: Option<String>,
+    /// The group behind it. The kubelet passes only the user on to containerd.
+    pub group: Option<String>,
+    /// Its `HEALTHCHECK`, which Kubernetes ignores.
+    pub health: Health,
     /// The folders that each container gets as volumes of its own.
     pub volumes: Vec<PathBuf>,
     /// The signal that asks its program to stop.
@@ -92,6 +101,8 @@ impl Image {
             overrides: BTreeMap::new(),
             directory: "/".into(),
             user: None,
+            group: None,
+            health: Health::default(),
             volumes: Vec::new(),
             stop_signal: signal::TERMINATE,
             busy_limit: None,
@@ -134,13 +145,20 @@ impl Image {
         let path: PathBuf = archive.path.components().collect();
         let explain = |why: String| format!("cannot unpack {}: {why}", path.display());
         let config = archive.unpack(&store.path("")).map_err(|error| explain(error.to_string()))?;
+        let mut image =
+            Image::configured(config, Base::of_store(&store, archive::FILES)).map_err(explain)?;
+        if !entry_point.is_empty() {
+            (image.entry_point, image.default_args) = (entry_point.to_vec(), Vec::new());
+            image.entry_point.retain(|_| entry_point != [""]);
+        }
+        Ok(Image { _store: Some(Arc::new(store)), ..image })
+    }
+
+    fn configured(config: Config, base: Base) -> Result<Self, String> {
         let words = |list: Option<Vec<String>>| {
             Vec::from_iter(list.into_iter().flatten().map(OsString::from))
         };
-        let (mut entry_point, default_args) = match entry_point {
-            [] => (words(config.entrypoint), words(config.cmd)),
-            own => (own.to_vec(), Vec::new()),
-        };
+        let (mut entry_point, default_args) = (words(config.entrypoint), words(config.cmd));
         // With this, a Dockerfile removes the entry point of its base.
         if entry_point == [""] {
             entry_point.clear();
@@ -148,22 +166,24 @@ impl Image {
         let stop_signal = match config.stop_signal.as_deref() {
             None | Some("") => signal::TERMINATE,
             Some(name) => signal::parse(name)
-                .ok_or_else(|| explain(format!("its StopSignal {name:?} is not a valid signal")))?,
+                .ok_or_else(|| format!("its StopSignal {name:?} is not a valid signal"))?,
         };
         let variables = config.env.iter().flatten().filter_map(|variable| variable.split_once('='));
-        // The kubelet passes only the user on to containerd, so a group behind it has no effect.
-        let user =
-            config.user.as_deref().and_then(|it| it.split(':').next()).filter(|it| !it.is_empty());
+        let path = [("PATH", DEFAULT_PATH)].into_iter();
+        let mut ids = config.user.iter().flat_map(|it| it.split(':')).filter(|it| !it.is_empty());
         let volumes =
             config.volumes.unwrap_or_default().into_keys().map(|it| Path::new("/").join(it));
-        let base = Base::of_store(&store, archive::FILES);
         Ok(Image {
-            _store: Some(Arc::new(store)),
             entry_point,
             default_args,
-            variables: variables.map(|(name, value)| (name.into(), value.into())).collect(),
+            variables: path
+                .chain(variables)
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
             directory: Path::new("/").join(config.working_dir.unwrap_or_default()),
-            user: Some(user.unwrap_or("0").to_owned()),
+            user: Some(ids.next().unwrap_or("0").to_owned()),
+            group: ids.next().map(str::to_owned),
+            health: config.healthcheck.unwrap_or_default(),
             volumes: volumes.filter(|it| it.parent().is_some()).collect(),
             stop_signal,
             ..Image::with_base(base)

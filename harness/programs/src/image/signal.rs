@@ -8,7 +8,7 @@ const REAL_TIME_MIN: i32 = 34;
 const REAL_TIME_MAX: i32 = 64;
 
 /// Returns the number for a text such as `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`.
-pub(crate) fn parse(text: &str) -> Option<i32> {
+pub fn parse(text: &str) -> Option<i32> {
     let name = text.to_uppercase();
     let name = name.trim_prefix("SIG");
     let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |it| it.1);

@@ -41,6 +41,11 @@ impl Root {
         VOLATILE.iter().for_each(|directory| self.empty(Path::new(directory)));
     }
 
+    /// Empties a folder from [`Root::add_empty`].
+    pub fn clear(&self, path: &Path) {
+        self.empty(path);
+    }
+
     /// Removes what containers have written to a directory, apart from what is [kept](Self::keep).
     pub(super) fn empty(&self, directory: &Path) {
         let kept = self.volatility.kept.lock().clone();

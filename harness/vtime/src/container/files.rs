@@ -91,3 +91,11 @@ pub(crate) fn arrange(directory: &Path, order: &[OsString]) -> io::Result<bool> 
         false => Err(io::Error::other("the order of a directory cannot be restored")),
     }
 }
+
+/// Copies the content of a directory of this machine to a folder of a store, which need not exist.
+///
+/// # Errors
+/// A file cannot be read, or the store is full.
+pub fn copy_files(directory: &Path, folder: &Path) -> io::Result<()> {
+    create_folder(folder, FOLDER_MODE).and_then(|()| copy(directory, folder))
+}

@@ -27,6 +27,7 @@ pub(crate) use base::{OWN, mount_points};
 pub(crate) use changes::Volatility;
 pub use root::Root;
 pub use sandbox::Sandbox;
+pub(crate) use shared::Credentials;
 pub use shared::Groups;
 pub(crate) use shared::Shared;
 pub use site::Interior;

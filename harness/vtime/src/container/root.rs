@@ -200,11 +200,52 @@ impl Root {
     pub fn copy_folder(&self, path: &Path) -> io::Result<PathBuf> {
         let mut names = (0..).map(|number| self.name.join(format!("copy-{number}")));
         let name = names.find(|it| !self.store.path(it).exists()).expect("the numbers are endless");
-        self.store.create_folder(&name, FOLDER_MODE)?;
-        for place in self.places(&self.resolve(path)?).iter().rev().filter(|it| it.is_dir()) {
-            files::copy(place, &self.store.path(&name))?;
-        }
-        Ok(name)
+        self.copy_to(path, &self.store.path(&name)).map(|()| name)
+    }
+
+    /// The same, to any folder.
+    ///
+    /// # Errors
+    /// The store is full.
+    pub fn copy_to(&self, path: &Path, folder: &Path) -> io::Result<()> {
+        files::create_folder(folder, FOLDER_MODE)?;
+        let places = self.places(&self.resolve(path)?);
+        places
+            .iter()
+            .rev()
+            .filter(|it| it.is_dir())
+            .try_for_each(|place| files::copy(place, folder))
+    }
+
+    /// Shows a folder of this machine below a private layer. No mount may lie above it.
+    ///
+    /// # Errors
+    /// The store is full, or a file is in its way.
+    pub fn add_layer(&mut self, source: &Path, path: &Path, is_read_only: bool) -> io::Result<()> {
+        let (source, path) = (source.canonicalize()?, self.resolve(path)?);
+        let place = self.create_folder(&path)?;
+        self.add_part(&path, place, &Part::Layer { source: source.clone(), place: source })?;
+        self.base_steps.extend(is_read_only.then(|| (Kind::Freeze, PathBuf::new(), path)));
+        Ok(())
+    }
+
+    /// Mounts an empty folder that is on no disk.
+    ///
+    /// # Errors
+    /// The store is full, or a file is in its way.
+    pub fn add_empty(&mut self, path: &Path) -> io::Result<()> {
+        let name = self.name.join(format!("empty-{}", self.volumes.len()));
+        self.store.create_folder(&name, PUBLIC)?;
+        self.mount(&name, path, false)
+    }
+
+    /// Returns whether it was made from this base of one layer.
+    pub fn has_base(&self, base: &Base) -> bool {
+        let has = |(path, part): &(PathBuf, Part)| {
+            let mut steps = self.base_steps.iter();
+            matches!(part, Part::Layer { source, .. } if steps.any(|it| (&it.1, &it.2) == (source, path)))
+        };
+        base.parts.iter().any(has)
     }
 
     /// Mounts a file or a folder of the store. A mount that lies in another one has to follow it.
@@ -365,7 +406,7 @@ impl Root {
         };
         for (kind, _, path) in &self.base_steps {
             match kind {
-                Kind::ReadOnly => layout.hidden_trees.push(path.clone()),
+                Kind::View => layout.hidden_trees.push(path.clone()),
                 _ => layout.hidden.push(path.clone()),
             }
         }

@@ -29,6 +29,19 @@ pub(crate) struct Shared {
     /// The threads of the commands.
     pub guests: Arc<Lock<BTreeSet<i32>>>,
     pub recorder: Option<Recorder>,
+    /// Both are set if the container starts as root. The first has each process by its ID in the container.
+    pub users: Option<Arc<Lock<BTreeMap<i32, Credentials>>>>,
+    pub first_credentials: Option<Credentials>,
+}
+
+/// Who a process believes it is.
+#[derive(Clone)]
+pub(crate) struct Credentials {
+    /// The real, the effective and the saved one.
+    pub users: [u32; 3],
+    pub groups: [u32; 3],
+    /// See [`Groups::members`].
+    pub members: Vec<u32>,
 }
 
 /// The groups that a container sees besides its own.

@@ -1,32 +1,50 @@
 //! The namespaces of a container, for its own program and for a command that runs beside it.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::net::IpAddr;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::root::Root;
-use super::shared::Shared;
+use super::shared::{Credentials, Groups, Shared};
 use crate::error::{Context, Error, Requirement};
-use crate::kernel::{Container, NewContainer};
+use crate::kernel::{self, Container, NewContainer};
 
 /// The namespaces of a running container, for [`Launch::inside`](crate::Launch::inside).
 #[derive(Clone)]
 pub struct Interior {
-    namespaces: Arc<[OwnedFd]>,
+    /// The pidfd of its first process, which a [snapshot](crate::Snapshot) replaces by that of a copy.
+    first: Arc<OwnedFd>,
+    /// They are opened for one command.
+    namespaces: OnceLock<Arc<[OwnedFd]>>,
     is_confined: bool,
     shared: Shared,
 }
 
 impl Interior {
-    pub(crate) fn of(pid: i32, site: Option<&Site>, shared: Shared) -> io::Result<Self> {
+    pub(crate) fn of(first: Arc<OwnedFd>, site: Option<&Site>, shared: Shared) -> Self {
+        Interior {
+            first,
+            namespaces: OnceLock::new(),
+            is_confined: site.is_some_and(Site::is_confined),
+            shared,
+        }
+    }
+
+    fn namespaces(&self) -> io::Result<&[OwnedFd]> {
+        let details = fs::read_to_string(format!("/proc/self/fdinfo/{}", self.first.as_raw_fd()))?;
+        let pid =
+            details.lines().find_map(|line| line.strip_prefix("Pid:")).unwrap_or_default().trim();
         let open = |kind| File::open(format!("/proc/{pid}/ns/{kind}")).map(OwnedFd::from);
-        // The first gives the right to enter the others.
-        let namespaces = ["user", "net", "uts", "ipc", "pid", "mnt"].into_iter().map(open);
-        let is_confined = site.is_some_and(Site::is_confined);
-        Ok(Interior { namespaces: namespaces.collect::<io::Result<_>>()?, is_confined, shared })
+        let mut all = ["net", "uts", "ipc", "pid", "mnt"]
+            .into_iter()
+            .map(open)
+            .collect::<io::Result<Vec<_>>>()?;
+        // This gives the right to enter the others. A copy is itself in a user namespace below it.
+        all.insert(0, kernel::owner_of_namespace(all[0].as_fd())?);
+        Ok(self.namespaces.get_or_init(|| all.into()))
     }
 }
 
@@ -47,7 +65,8 @@ impl Site {
     ) -> Result<(Container<'_>, Vec<PathBuf>), Error> {
         let is_confined = self.is_confined();
         match self {
-            Site::Running(Interior { namespaces: entered, .. }) => {
+            Site::Running(interior) => {
+                let entered = interior.namespaces().to("enter the container")?;
                 Ok((Container { entered, new: None, is_confined }, Vec::new()))
             }
             Site::New(root, ids) => {
@@ -82,8 +101,23 @@ impl Site {
                 shared.dates = root.store.dates.clone();
                 shared.mount_table = root.mount_table();
                 shared.root = Some(Arc::downgrade(root));
+                shared.first_credentials = self.first_credentials(&shared.groups);
+                shared.users = shared.first_credentials.is_some().then(Arc::default);
             }
             Site::Running(interior) => *shared = interior.shared.clone(),
+        }
+    }
+
+    /// Returns those with which a program starts, if users are emulated.
+    pub fn first_credentials(&self, groups: &Groups) -> Option<Credentials> {
+        match self {
+            Site::New(_, Some([0, group])) => Some(Credentials {
+                users: [0; 3],
+                groups: [*group; 3],
+                members: groups.members.clone(),
+            }),
+            Site::New(..) => None,
+            Site::Running(interior) => interior.shared.first_credentials.clone(),
         }
     }
 

@@ -59,6 +59,26 @@ pub(crate) fn unix_socket(kind: i32) -> Result<OwnedFd, Errno> {
     }
 }
 
+/// Returns the process that has made the other end of a Unix socket.
+pub(crate) fn peer_process(socket: BorrowedFd<'_>) -> Option<i32> {
+    let (mut value, mut size) = ([0_i32; 3], 12);
+    let (level, name) = (libc::SOL_SOCKET, libc::SO_PEERCRED);
+    // SAFETY: the call writes at most `size` bytes. rustix's type cannot hold the 0 of a socket without a peer.
+    let result = unsafe {
+        libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut size)
+    };
+    (result == 0).then_some(value[0])
+}
+
+/// Returns the user namespace that owns another namespace.
+pub(crate) fn owner_of_namespace(namespace: BorrowedFd<'_>) -> Result<OwnedFd, Errno> {
+    // SAFETY: the request has no argument, and returns a new descriptor.
+    unsafe {
+        let owner = libc::ioctl(namespace.as_raw_fd(), libc::NS_GET_USERNS);
+        check(owner).map(|()| OwnedFd::from_raw_fd(owner))
+    }
+}
+
 /// Returns `SO_RCVLOWAT`.
 pub(crate) fn low_water(socket: BorrowedFd<'_>) -> Result<i32, Errno> {
     let (mut value, mut size) = (0_i32, 4);

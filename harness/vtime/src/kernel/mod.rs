@@ -22,9 +22,10 @@ use rustix::process::Signal;
 
 pub(crate) use copies::has_copies;
 pub(crate) use description::{stat_words, statx_words};
-pub(crate) use descriptors::{unix_socket, 
-    io_owner, io_signal, is_same_description, low_water, replace_descriptor, set_io_signal,
-    set_low_water, set_next_watch, signal_descriptor, watch,
+pub(crate) use descriptors::{
+    io_owner, io_signal, is_same_description, low_water, owner_of_namespace, peer_process,
+    replace_descriptor, set_io_signal, set_low_water, set_next_watch, signal_descriptor,
+    unix_socket, watch,
 };
 pub(crate) use mapping::Executed;
 pub(crate) use mounts::{

@@ -52,6 +52,15 @@ impl Scheduler {
             let inherited = creator.and_then(|it| limits.get(&it)).map(|(_, it)| it.clone());
             limits.insert(thread.pid, (thread.number, inherited.unwrap_or_default()));
         }
+        if let Some(users) =
+            self.settings.shared.users.as_ref().filter(|_| creator != Some(thread.pid))
+        {
+            let mut users = users.lock();
+            let inherited = creator.and_then(|it| users.get(&self.processes[&it].number));
+            let credentials =
+                inherited.or(self.settings.shared.first_credentials.as_ref()).cloned();
+            users.extend(credentials.map(|it| (thread.number, it)));
+        }
         if self.settings.is_guest {
             self.settings.shared.guests.lock().insert(tid);
         }

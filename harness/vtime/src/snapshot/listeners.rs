@@ -4,6 +4,8 @@
 //! socket does that, because the path can be relative to its directory.
 
 use std::ffi::OsStr;
+use std::fs::File;
+use std::io::ErrorKind::NotFound;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -17,6 +19,7 @@ use super::descriptors::Holder;
 use super::error::{Result, refuse};
 use super::remote::Batch;
 use super::sockets::events;
+use crate::task::Task;
 
 pub(super) struct Listener {
     kind: SocketType,
@@ -37,10 +40,9 @@ impl Listener {
             let name = String::from_utf8_lossy(address.abstract_name().unwrap_or_default());
             return refuse(format!("listens on the abstract Unix socket @{name}"));
         };
-        let start = if path.is_absolute() { "root" } else { "cwd" };
-        let place = Path::new(&format!("/proc/{}/{start}", holder.pid))
-            .join(path.strip_prefix("/").unwrap_or(path));
-        match place.symlink_metadata() {
+        let find = |task: Task| task.look_up(&task.absolute(libc::AT_FDCWD, path)?);
+        let file = Task::open(holder.pid).and_then(find).map(File::from);
+        match file.ok_or(NotFound.into()).and_then(|file| file.metadata()) {
             Ok(_) if events(socket).contains(PollFlags::IN) => {
                 refuse(format!("has not accepted a connection to {}", path.display()))
             }

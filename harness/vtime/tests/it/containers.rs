@@ -93,7 +93,7 @@ fn command_inside_a_container_has_its_files_and_its_user() {
     let mut container = shell(root, "echo private > /etc/note; exec sleep 60").spawn().unwrap();
     container.advance(crate::driver::at(Duration::ZERO)).unwrap();
     let mut command = launch(&["sh", "-c", "sleep 5; echo $(cat /etc/note) $(id -u) $(hostname)"]);
-    command.inside(container.interior().unwrap(), "/bin/sh".into());
+    command.inside(container.interior(), "/bin/sh".into());
     assert_eq!(run(command).unwrap(), ["5 private 1000 box"]);
     assert!(finish(&mut container, Duration::ZERO).unwrap().1.is_some());
 }
@@ -109,7 +109,7 @@ fn command_signals_the_processes_of_its_container_and_ends_with_them() {
     container.advance(start).unwrap();
     let inside = |script: &str| {
         let mut command = launch(&["sh", "-c", script]);
-        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        command.inside(container.interior(), "/bin/sh".into());
         command
     };
     assert_eq!(run(inside("kill -0 2 && cat /proc/2/comm")).unwrap(), ["0 sleep"]);
@@ -118,7 +118,7 @@ fn command_signals_the_processes_of_its_container_and_ends_with_them() {
         let mut container = shell(root, "sleep 60").spawn().unwrap();
         container.advance(start).unwrap();
         let mut command = launch(&["sh", "-c", "sleep 1000 | cat"]);
-        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        command.inside(container.interior(), "/bin/sh".into());
         let mut command = command.spawn().unwrap();
         command.advance(start).unwrap();
         if has_ended_itself {
@@ -185,7 +185,7 @@ fn no_program_can_change_a_file_of_the_kernel() {
         let mut container = start(&["sh", "-c", "sleep 60"]).spawn().unwrap();
         container.advance(crate::driver::at(Duration::ZERO)).unwrap();
         let mut command = launch(&["sh", "-c", &script, CHANGEABLE]);
-        command.inside(container.interior().unwrap(), "/bin/sh".into());
+        command.inside(container.interior(), "/bin/sh".into());
         assert_eq!(run(command).unwrap(), expected);
     }
 }

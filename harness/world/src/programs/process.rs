@@ -115,7 +115,7 @@ impl Programs {
         reader: Reader<'_>,
     ) -> Ending {
         let mut supervisor = self.spawn(env, spec).await;
-        if let Some(container) = spec.is_supervised().then(|| supervisor.container()).flatten() {
+        if let Some(container) = spec.is_supervised().then(|| supervisor.container()) {
             self.0.state.lock().containers.insert(env.identity().machine.clone(), container);
         }
         self.drive(env, spec, &mut supervisor, stop, reader).await

@@ -32,6 +32,7 @@ client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 2)
 os.makedirs("watched/inner", exist_ok=True)
 watcher = libc.inotify_init()
 libc.inotify_rm_watch(watcher, libc.inotify_add_watch(watcher, b"watched", IN_CREATE))
+os.read(watcher, 99)
 libc.inotify_add_watch(watcher, b"watched/inner", IN_CREATE)
 
 signals = []
@@ -42,7 +43,7 @@ fcntl.fcntl(reader, fcntl.F_SETOWN, os.getpid())
 fcntl.fcntl(reader, fcntl.F_SETSIG, signal.SIGUSR1)
 fcntl.fcntl(reader, fcntl.F_SETFL, os.O_ASYNC)
 
-unnamed = tempfile.TemporaryFile(buffering=0)
+unnamed = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115
 unnamed.write(b"a")
 try:
     droppable = mmap.mmap(-1, 4096, MAP_DROPPABLE)
@@ -79,7 +80,10 @@ def use(name):
     questions.put(True)
     found = [accepted.recv(9), os.read(watcher, 99), answers.get(), droppable[0]]
     found += [client.getsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT), os.getppid()]
-    found += [os.pread(unnamed.fileno(), 9, 0), libc.inotify_add_watch(watcher, b"/", 1)]
+    found += [
+        os.pread(unnamed.fileno(), 9, 0),
+        libc.inotify_add_watch(watcher, b"/", 1),
+    ]
     libc.inotify_rm_watch(watcher, found[-1])
     os.read(watcher, 99)
     if children:

@@ -16,7 +16,7 @@ const PYTHON: &str = "python3";
 const PATIENCE: Duration = Duration::from_secs(200);
 
 /// Calls `test` in a process in which each warm run is repeated cold, and compared.
-fn verify(test: impl FnOnce()) {
+pub fn verify(test: impl FnOnce()) {
     if std::env::var("CHILD").is_ok() {
         return test();
     }
@@ -27,7 +27,7 @@ fn verify(test: impl FnOnce()) {
 }
 
 #[track_caller]
-fn assert_warm(search: &Search, runs_min: usize) {
+pub fn assert_warm(search: &Search, runs_min: usize) {
     let summary = search.to_string();
     let count = summary.lines().find_map(|line| line.strip_prefix("  warm starts: "));
     let is_verified = std::env::var("ANATOMY_WARM").is_ok_and(|setting| setting == "verify");

@@ -189,6 +189,30 @@ impl Sim {
         host::start(name, zone, program.into())
     }
 
+    /// Runs a command among the processes of a host's [program](Self::program), as `docker exec` does, and returns its
+    /// standard output and standard error together. It gets the program's variables, directory and user.
+    ///
+    /// # Errors
+    /// The command has failed, or the program is not running. The message has the command's last lines.
+    pub async fn exec(
+        self,
+        host: &str,
+        command: impl IntoIterator<Item: Into<String>>,
+    ) -> Result<String> {
+        Ok(crate::servers::programs::exec::run(host, command.into_iter().map(Into::into).collect())
+            .await?)
+    }
+
+    /// Starts each service of a Compose file as a host of that name. It returns when all of them are healthy or have
+    /// completed, and their files are durable. Replicas are called `api-1`, `api-2` and so on.
+    ///
+    /// # Errors
+    /// The file has a key that cannot be simulated, an image is missing, or a service does not start.
+    #[cfg(feature = "images")]
+    pub async fn compose(self, file: impl Into<crate::Compose>) -> Result<crate::Stack> {
+        crate::servers::programs::compose::start(file.into()).await
+    }
+
     /// Lets real programs survive the crash of a subprocess or the panic of a thread, as a server does that replaces
     /// its workers. A crash of the first process still fails the test.
     ///

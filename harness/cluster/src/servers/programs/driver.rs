@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 
 use super::Program;
 use super::drives::{Drive, programs};
-use super::exec::Request;
+use super::exec::{Request, Sender};
 use super::policy::Policy;
 use super::start::Start;
 use crate::hosts::services::services;
@@ -38,8 +38,10 @@ pub(super) enum Purpose<'a> {
     Host(&'a watch::Sender<Start>),
     #[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only Kubernetes has pods"))]
     Pod,
-    /// A probe or a hook, inside the container of a pod.
+    /// A probe, a hook or a health check, inside the container of another program.
     Probe,
+    /// The same for a command of the test.
+    Exec,
     Command,
     Output,
 }
@@ -70,7 +72,7 @@ struct Running<'a> {
 }
 
 impl Running<'_> {
-    async fn finish(mut self, env: &Env) -> io::Result<Result<Vec<u8>>> {
+    async fn finish(&mut self, env: &Env) -> io::Result<Result<Vec<u8>>> {
         let ending = self.supervisor.run(env, &mut self.policy).await.map_err(io::Error::other)?;
         Ok(self.policy.conclude(ending))
     }
@@ -89,6 +91,31 @@ struct Site<'a> {
     env: &'a Env,
     machine: Machine,
     root: Arc<Root>,
+}
+
+/// Where a program's files come from.
+enum Code<'a> {
+    Machine(Executable<'a>),
+    #[cfg(feature = "images")]
+    Image(&'a super::image::Contained, Arc<harness_programs::Image>),
+}
+
+impl<'a> Code<'a> {
+    fn find(program: &'a Program) -> io::Result<Self> {
+        #[cfg(feature = "images")]
+        if let Some(contained) = &program.contained {
+            return Ok(Code::Image(contained, contained.load().map_err(io::Error::other)?));
+        }
+        Executable::find(&program.command).map(Code::Machine)
+    }
+
+    fn stop_signal(&self) -> i32 {
+        match self {
+            Code::Machine(_) => libc::SIGTERM,
+            #[cfg(feature = "images")]
+            Code::Image(_, image) => image.stop_signal,
+        }
+    }
 }
 
 struct Execution<'a> {
@@ -113,16 +140,26 @@ impl Execution<'_> {
         let registration = self.wait_for_killed_programs().await;
         let env = &driver_env(env, &format!("program at {:?}", world().now()));
 
-        let executable = Executable::find(&program.command)?;
+        let code = Code::find(program)?;
         let drive = programs().data_drive(unit, program)?;
         let mut machine = drive.machine.share();
         machine.connect(env).await;
         for path in &program.stale_files {
             _ = std::fs::remove_file(machine.disk.path().join(path));
         }
-        let root = self.root(&drive, &mut machine, &executable, env)?;
+        let root = match &code {
+            Code::Machine(executable) => self.root(&drive, &mut machine, executable, env)?,
+            #[cfg(feature = "images")]
+            Code::Image(..) if unit.pod.is_some() => {
+                return Err(io::Error::other("an image cannot be a pod"));
+            }
+            #[cfg(feature = "images")]
+            Code::Image(contained, image) => {
+                contained.root(image, &mut machine, &self.hosts(env), &unit.host)?
+            }
+        };
         let site = Site { env, machine, root };
-        let launch = self.launch(&executable, &site)?;
+        let (launch, _) = self.launch(&code, &site)?;
         let mut supervisor = Supervisor::start(world(), launch).map_err(io::Error::other)?;
 
         let neighbours = if unit.pod.is_some() { Neighbours::Pod } else { Neighbours::Host };
@@ -131,21 +168,37 @@ impl Execution<'_> {
         if let Purpose::Host(_) = purpose {
             programs().servers.borrow_mut().insert(unit.host.clone(), Rc::downgrade(&registration));
         }
-        let container = matches!(purpose, Purpose::Pod).then(|| supervisor.container()).flatten();
+        let container =
+            matches!(purpose, Purpose::Pod | Purpose::Host(_)).then(|| supervisor.container());
+        let stop = (program.stop_signal.unwrap_or(code.stop_signal()), stop);
         let policy = Policy::new(unit, program, purpose, interface.clone(), stop);
         tokio::select! {
             biased;
-            result = Running { supervisor, policy }.finish(env) => result,
-            () = self.serve_probes(&site, container, &interface) => unreachable!("it never ends"),
+            result = async { Running { supervisor, policy }.finish(env).await } => result,
+            () = self.serve_commands(&site, container, &interface) => unreachable!("it never ends"),
         }
     }
 
-    fn launch(&self, executable: &Executable, site: &Site) -> io::Result<Launch> {
+    /// Also returns the path of the executable.
+    fn launch(&self, code: &Code, site: &Site) -> io::Result<(Launch, PathBuf)> {
         let Execution { unit, program, purpose } = *self;
         let env = site.env;
-        let mut launch = executable.launch(&site.machine, site.root.clone(), self.hostname())?;
+        let (machine, root, hostname) = (&site.machine, site.root.clone(), self.hostname());
+        let (mut launch, path) = match code {
+            Code::Machine(executable) => {
+                (executable.launch(machine, root, hostname)?, executable.path.clone())
+            }
+            #[cfg(feature = "images")]
+            Code::Image(contained, image) => {
+                contained.launch(image, &program.command, (machine, root), hostname)?
+            }
+        };
+        if program.has_input {
+            launch.open_input();
+        }
         if services().kubeconfig(unit.pod.as_ref()).is_some()
             && program.command.variable("KUBECONFIG").is_none()
+            && !program.is_image()
         {
             launch.env("KUBECONFIG", KUBECONFIG);
         }
@@ -154,14 +207,14 @@ impl Execution<'_> {
         }
         launch.address(env.ip()).seed(env.rng("seed").bits());
         launch.busy_limit(config().cpu_limit).long_output();
-        if matches!(purpose, Purpose::Output) {
+        if matches!(purpose, Purpose::Output | Purpose::Exec) {
             launch.keep_output();
         }
-        Ok(launch)
+        Ok((launch, path))
     }
 
-    /// Only a pod has a `container`.
-    async fn serve_probes(
+    /// Only the program of a pod or a host has a `container`.
+    async fn serve_commands(
         &self,
         site: &Site<'_>,
         container: Option<Container>,
@@ -169,20 +222,47 @@ impl Execution<'_> {
     ) {
         let Some(container) = &container else { return pending().await };
         let mut requests = programs().requests.receiver(self.unit.process().id);
-        let serve = |Request { words, mut result }| async move {
-            let outcome = tokio::select! {
-                biased;
-                () = result.closed() => return,
-                outcome = self.probe(&words, site, container, interface) => outcome,
+        let serve = |Request { words, sender, mut result }| async move {
+            let program = self.program.sibling(&words);
+            let purpose = if sender == Sender::Test { Purpose::Exec } else { Purpose::Probe };
+            let start = || {
+                self.start_command(
+                    program.as_ref().map_err(|it| io::Error::other(it.to_string()))?,
+                    purpose,
+                    site,
+                    (container, interface),
+                )
             };
+            let mut running = start();
+            let outcome = match &mut running {
+                Ok(running) => tokio::select! {
+                    biased;
+                    () = result.closed() => return,
+                    outcome = running.finish(site.env) => outcome,
+                },
+                Err(error) => Err(io::Error::other(error.to_string())),
+            };
+            let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
             match outcome {
-                Ok(outcome) => _ = result.send(outcome.map_err(|error| error.message().to_owned())),
+                Ok(outcome) => {
+                    _ = result.send(outcome.map(text).map_err(|error| error.message().to_owned()))
+                }
                 Err(_) if world().is_caller_dead() => {}
-                Err(error) => fail_as_inconclusive(&format!(
+                Err(error) if sender == Sender::Kubelet => fail_as_inconclusive(&format!(
                     "{} cannot run `{}`: {error}. Install it, or use `httpGet` or `tcpSocket`",
                     self.unit.label(),
                     words.join(" ")
                 )),
+                Err(error) => {
+                    _ = result.send(Err(format!(
+                        "{} cannot run `{}`: {error}",
+                        self.unit.label(),
+                        words.join(" ")
+                    )))
+                }
+            }
+            if let (Ok(Running { supervisor, policy }), Sender::Test) = (&mut running, sender) {
+                _ = supervisor.linger(site.env, policy).await;
             }
         };
         stream::poll_fn(|context| requests.poll_recv(context))
@@ -191,22 +271,20 @@ impl Execution<'_> {
         pending().await
     }
 
-    async fn probe(
+    fn start_command<'a>(
         &self,
-        words: &[String],
+        program: &'a Program,
+        purpose: Purpose<'a>,
         site: &Site<'_>,
-        container: &Container,
-        interface: &Interface,
-    ) -> io::Result<Result> {
-        let program = &self.program.sibling(words)?;
-        let probe = Execution { unit: self.unit, program, purpose: Purpose::Probe };
-        let executable = Executable::find(&program.command)?;
-        let launch = probe.launch(&executable, site)?;
-        let mut supervisor =
-            container.exec(world(), launch, executable.path).map_err(io::Error::other)?;
+        (container, interface): (&Container, &Interface),
+    ) -> io::Result<Running<'a>> {
+        let (launch, path) =
+            Execution { unit: self.unit, program, purpose }.launch(&Code::find(program)?, site)?;
+        let mut supervisor = container.exec(world(), launch, path).map_err(io::Error::other)?;
         supervisor.child.join(interface);
-        let policy = Policy::new(self.unit, program, Purpose::Probe, interface.clone(), pending());
-        Ok(Running { supervisor, policy }.finish(site.env).await?.map(drop))
+        let policy =
+            Policy::new(self.unit, program, purpose, interface.clone(), (libc::SIGTERM, pending()));
+        Ok(Running { supervisor, policy })
     }
 
     /// A restart in the same instant as a kill must not find the old processes' locks and ports.
@@ -225,7 +303,16 @@ impl Execution<'_> {
     }
 
     fn hostname(&self) -> &str {
-        self.unit.pod.as_ref().map_or(&self.unit.host, |pod| &pod.hostname)
+        let of_pod = self.unit.pod.as_ref().map(|pod| &pod.hostname);
+        of_pod.or(self.program.hostname.as_ref()).unwrap_or(&self.unit.host)
+    }
+
+    /// Returns its `/etc/hosts`.
+    fn hosts(&self, env: &Env) -> String {
+        match &self.unit.pod {
+            Some(pod) if !pod.hosts.is_empty() => pod.hosts.clone(),
+            _ => format!("127.0.0.1 localhost\n{} {}\n", env.ip(), self.hostname()),
+        }
     }
 
     /// Returns the container's file system. A host reuses one that no running program has.
@@ -276,11 +363,7 @@ impl Execution<'_> {
     }
 
     fn new_root(&self, machine: &Machine, executable: &Executable, env: &Env) -> io::Result<Root> {
-        let hosts = match &self.unit.pod {
-            Some(pod) if !pod.hosts.is_empty() => pod.hosts.clone(),
-            _ => format!("127.0.0.1 localhost\n{} {}\n", env.ip(), self.hostname()),
-        };
-        let mut root = executable.new_root(machine, &hosts)?;
+        let mut root = executable.new_root(machine, &self.hosts(env))?;
         if let Some(kubeconfig) = services().kubeconfig(self.unit.pod.as_ref()) {
             root.add_file(Path::new(KUBECONFIG), &kubeconfig.text)?;
         }

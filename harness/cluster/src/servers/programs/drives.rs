@@ -44,7 +44,9 @@ pub(crate) struct Programs {
     pub(super) drivers: RefCell<Vec<Weak<Process>>>,
     pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
     pub(super) requests: Requests,
-    /// The hosts whose own program is running.
+    /// The hosts that have a program.
+    pub(super) hosts: RefCell<BTreeSet<String>>,
+    /// Those whose program is running.
     pub(super) servers: RefCell<BTreeMap<String, Weak<Process>>>,
 }
 
@@ -128,6 +130,14 @@ impl Programs {
                 .join(&user_code().env().identity().process);
         };
         data.volume.clone()
+    }
+
+    /// Makes all changes to the disks of a host durable, or to those of all hosts.
+    pub(super) fn flush(&self, host: Option<&str>) {
+        let drives = self.drives.borrow();
+        let own =
+            drives.values().filter(|drive| host.is_none_or(|host| *drive.host.borrow() == host));
+        unsimulated(|| own.flat_map(|drive| drive.machine.disks()).for_each(|disk| disk.flush()));
     }
 
     /// Damages the disks of hosts that have just lost power.

@@ -1,4 +1,4 @@
-//! The commands of a pod's probes and hooks, which run inside the container of its program.
+//! The commands that run inside the container of a program: those of the test, health checks, probes and hooks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,16 +6,70 @@ use std::io;
 use std::path::Path;
 
 use harness_programs::Spec;
-use harness_sim::ProcessId;
+use harness_sim::{Process, ProcessId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 use super::Program;
+use super::drives::programs;
+use crate::hosts::units::units;
 
 pub(super) struct Request {
     pub words: Vec<String>,
-    /// It is closed when the kubelet stops waiting.
-    pub result: oneshot::Sender<Result<(), String>>,
+    pub sender: Sender,
+    /// It gets the output, and is closed when the sender stops waiting.
+    pub result: oneshot::Sender<Result<String, String>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sender {
+    Test,
+    #[cfg_attr(
+        not(feature = "images"),
+        expect(dead_code, reason = "only Compose has health checks")
+    )]
+    HealthCheck,
+    #[cfg_attr(
+        not(feature = "kubernetes"),
+        expect(dead_code, reason = "only Kubernetes has a kubelet")
+    )]
+    Kubelet,
+}
+
+pub(crate) async fn run(host: &str, words: Vec<String>) -> Result<String, String> {
+    send(host, words, Sender::Test).await
+}
+
+#[cfg(feature = "images")]
+pub(super) async fn check(host: &str, words: Vec<String>) -> Result<(), String> {
+    send(host, words, Sender::HealthCheck).await.map(drop)
+}
+
+#[cfg(feature = "images")]
+pub(super) fn is_running(host: &str) -> bool {
+    process_of(host).is_some()
+}
+
+fn process_of(host: &str) -> Option<Process> {
+    let units = units().history();
+    let own =
+        units.values().filter(|unit| unit.host == host && unit.name == host && unit.pod.is_none());
+    own.map(|unit| unit.process()).find(Process::is_alive)
+}
+
+async fn send(host: &str, words: Vec<String>, sender: Sender) -> Result<String, String> {
+    if !programs().hosts.borrow().contains(host) {
+        return Err(format!("{host} is not the host of a `sim.program`"));
+    }
+    let process =
+        process_of(host).ok_or_else(|| format!("the program on {host} is not running"))?;
+    let (result, ended) = oneshot::channel();
+    programs().requests.send(process.id, Request { words, sender, result });
+    tokio::select! {
+        biased;
+        Ok(result) = ended => result,
+        _ = process.exited() => Err(format!("the program on {host} has ended")),
+    }
 }
 
 /// By the simulated process of each container. A hook can come before its program has started.
@@ -32,7 +86,6 @@ impl Requests {
         }))
     }
 
-    #[cfg(feature = "kubernetes")]
     pub fn send(&self, process: ProcessId, request: Request) {
         self.with_channel(process, |(sender, _)| _ = sender.send(request));
     }
@@ -49,6 +102,12 @@ impl Program {
     /// the executable of that name beside this program, or on this machine.
     pub(super) fn sibling(&self, words: &[String]) -> io::Result<Program> {
         let first = Path::new(words.first().ok_or(io::Error::other("it is empty"))?);
+        #[cfg(feature = "images")]
+        if self.is_image() {
+            let mut sibling = Program { has_input: false, runs_forever: false, ..self.clone() };
+            sibling.command.words.truncate(1);
+            return Ok(sibling.named(&words[0]).entry_point(words));
+        }
         let mut sibling = Program::new(first).args(&words[1..]);
         sibling.command.directory.clone_from(&self.command.directory);
         sibling.command.variables.clone_from(&self.command.variables);

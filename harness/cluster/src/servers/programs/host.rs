@@ -15,7 +15,7 @@ use crate::state;
 /// hosts and has nothing left to do, or until it has exited successfully.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Starting(watch::Receiver<Start>);
+pub struct Starting(pub(super) watch::Receiver<Start>);
 
 impl IntoFuture for Starting {
     type Output = ();
@@ -34,11 +34,12 @@ impl IntoFuture for Starting {
 pub(crate) fn start(name: &str, zone: &str, program: Program) -> Starting {
     let (start, starting) = watch::channel(Start::new(name, program.port));
     let main = erase(async move |env| {
-        driver::run(&program, &env, Purpose::Host(&start)).await?;
-        start.send_modify(|start| start.is_ready = true);
-        Ok(())
+        let result = driver::run(&program, &env, Purpose::Host(&start)).await.map(drop);
+        start.send_modify(|start| start.end(result.as_ref().err().map(|error| error.message())));
+        result
     });
     start_host(name, zone, main);
+    programs().hosts.borrow_mut().insert(name.to_owned());
     Starting(starting)
 }
 

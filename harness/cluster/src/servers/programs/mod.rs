@@ -3,19 +3,24 @@
 //! An ordinary future of a simulated process drives each program, so faults and the search need no
 //! special case for it.
 //!
-//! * `program`, `function`, `postgres` and `redis` describe what to run. `host` and `pod` say where.
+//! * `program`, `function`, `image`, `postgres` and `redis` describe what to run. `host` and `pod` say where, and
+//!   `compose` starts many hosts.
 //! * `driver` executes a program once, and `policy` judges its output, its `assertions`, its `start` and its end.
-//! * `exec` passes the commands of probes and hooks to the driver of a pod.
+//! * `exec` passes commands, such as a pod's probes and hooks, to the driver of a running program.
 //! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
 
 pub(crate) mod assertions;
+#[cfg(feature = "images")]
+pub(crate) mod compose;
 mod driver;
 pub(crate) mod drives;
-mod exec;
+pub(crate) mod exec;
 #[expect(unsafe_code, reason = "calls a function by its address")]
 mod function;
 pub(crate) mod host;
+#[cfg(feature = "images")]
+mod image;
 mod migrations;
 mod names;
 #[cfg(feature = "kubernetes")]

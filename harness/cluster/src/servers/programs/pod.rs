@@ -30,8 +30,10 @@ pub(crate) fn add_image(name: &str, program: Program) {
 
 fn exec(process: ProcessId, words: Vec<String>) -> BoxFuture<'static, Result<(), String>> {
     let (result, ended) = oneshot::channel();
-    programs().requests.send(process, Request { words, result });
-    Box::pin(async { ended.await.unwrap_or(Err("the container has ended".to_owned())) })
+    programs()
+        .requests
+        .send(process, Request { words, sender: super::exec::Sender::Kubelet, result });
+    Box::pin(async { ended.await.unwrap_or(Err("the container has ended".to_owned())).map(drop) })
 }
 
 impl Program {

@@ -30,6 +30,7 @@ pub(super) struct Policy<'a> {
     program: &'a Program,
     purpose: Purpose<'a>,
     interface: Interface,
+    stop_signal: i32,
     stop: Fuse<BoxFuture<'static, ()>>,
     is_stopping: bool,
     output: Vec<u8>,
@@ -41,7 +42,7 @@ impl<'a> Policy<'a> {
         program: &'a Program,
         purpose: Purpose<'a>,
         interface: Interface,
-        stop: impl Future<Output = ()> + Send + 'static,
+        (stop_signal, stop): (i32, impl Future<Output = ()> + Send + 'static),
     ) -> Self {
         Policy {
             owner: unit.label(),
@@ -50,6 +51,7 @@ impl<'a> Policy<'a> {
             program,
             purpose,
             interface,
+            stop_signal,
             stop: stop.boxed().fuse(),
             is_stopping: false,
             output: Vec::new(),
@@ -67,7 +69,12 @@ impl<'a> Policy<'a> {
             return Err(error.into());
         }
         // A real container ends with its first process too.
-        if exit == Exit::Status(0) && has_orphans && !is_asked && self.unit.pod.is_none() {
+        if exit == Exit::Status(0)
+            && has_orphans
+            && !is_asked
+            && self.unit.pod.is_none()
+            && !self.program.is_image()
+        {
             fail_as_inconclusive(&format!(
                 "{name} on {} has left a process running, but a program ends with its first process. Keep a \
                  server in the foreground, or end the script with `wait`",
@@ -75,8 +82,10 @@ impl<'a> Policy<'a> {
             ));
         }
         let was_serving = matches!(self.purpose, Purpose::Host(start) if start.borrow().is_ready);
-        if is_asked || (exit == Exit::Status(0) && !(was_serving && self.disk_errors.are_recent()))
-        {
+        let must_go_on = self.program.runs_forever || was_serving && self.disk_errors.are_recent();
+        // A command is asked to end only by the end of its container.
+        let is_asked = is_asked && !matches!(self.purpose, Purpose::Exec);
+        if is_asked || (exit == Exit::Status(0) && !must_go_on) {
             return Ok(std::mem::take(&mut self.output));
         }
         Err(error.into())
@@ -116,8 +125,7 @@ impl<'a> Policy<'a> {
         {
             fail_as_inconclusive(&format!(
                 "{sender} on {} has sent a signal that cannot reach the host's server, because each program has \
-                 its own processes. Use the server's protocol, as with `select pg_reload_conf()`, or \
-                 `sim.terminate` and `sim.restart`",
+                 its own processes. Run the command with `sim.exec`",
                 self.unit.host
             ));
         }
@@ -189,11 +197,18 @@ impl Owner for Policy<'_> {
 
     async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
         if let Purpose::Host(start) = self.purpose
-            && !start.borrow().is_ready
+            && (!start.borrow().is_ready || self.program.is_image())
         {
             let listening = self.interface.listening();
-            self.hint_at_private_ports(&listening);
+            let was_ready = start.borrow().is_ready;
+            if !was_ready {
+                self.hint_at_private_ports(&listening);
+            }
             start.send_modify(|start| start.update(listening, child.waits_for_disk()));
+            // An entry point does not sync what it writes, and a real first start lies long before any fault.
+            if self.program.is_image() && !was_ready && start.borrow().is_ready {
+                programs().flush(Some(&self.unit.host));
+            }
         }
         false
     }
@@ -203,9 +218,9 @@ impl Owner for Policy<'_> {
         self.is_stopping = true;
         // The first process of a real container also ignores a signal that it does not handle.
         if self.unit.pod.is_some() {
-            child.signal(self.program.stop_signal);
+            child.signal(self.stop_signal);
         } else {
-            child.signal_or_kill(self.program.stop_signal);
+            child.signal_or_kill(self.stop_signal);
         }
     }
 }

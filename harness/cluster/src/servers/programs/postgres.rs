@@ -159,7 +159,7 @@ impl Postgres {
             // The server does not start after a kill between the creation of this file and its first write.
             stale_files: vec!["postgres/postmaster.pid".into()],
             // As in the official image. `SIGTERM` would wait for all clients to disconnect.
-            stop_signal: libc::SIGINT,
+            stop_signal: Some(libc::SIGINT),
             ..server
         })
     }

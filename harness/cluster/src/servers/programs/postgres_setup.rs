@@ -139,6 +139,9 @@ fn adopt(shell: &mut Program, program: &Program) -> Result<Vec<u8>, String> {
     if let Some(problem) = problem {
         return Err(problem.clone());
     }
+    if program.is_image() {
+        return Err("`Postgres::prepare` cannot run an image; start it as a host".to_owned());
+    }
     let executable = Executable::find(command).map_err(|error| error.to_string())?;
     if executable.path.as_os_str().as_bytes().contains(&b'=') {
         // `env` would take it for a variable.

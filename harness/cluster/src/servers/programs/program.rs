@@ -25,7 +25,16 @@ pub struct Program {
     pub(super) content: Content,
     /// The port that makes it ready.
     pub(super) port: Option<u16>,
-    pub(super) stop_signal: i32,
+    /// Without one, it is the image's or `SIGTERM`.
+    pub(super) stop_signal: Option<i32>,
+    #[cfg(feature = "images")]
+    pub(super) contained: Option<super::image::Contained>,
+    /// Without one, it is the name of its host or pod.
+    pub(super) hostname: Option<String>,
+    /// Whether a read of its standard input waits, and does not find the end.
+    pub(super) has_input: bool,
+    /// Whether a host starts it again even after a successful exit.
+    pub(super) runs_forever: bool,
     /// Files on the disk that are removed before each start.
     pub(super) stale_files: Vec<PathBuf>,
     /// Whether an administrator would cut the zeros that a power loss can leave off its log.
@@ -41,7 +50,12 @@ impl Program {
             command: Spec::new([program.as_ref()]),
             content: Content::default(),
             port: None,
-            stop_signal: libc::SIGTERM,
+            stop_signal: None,
+            #[cfg(feature = "images")]
+            contained: None,
+            hostname: None,
+            has_input: false,
+            runs_forever: false,
             stale_files: Vec::new(),
             is_repaired: false,
             problem: None,
@@ -81,13 +95,17 @@ impl Program {
     }
 
     /// Puts a file on the disk, before any command of [`prepare`](Self::prepare) runs. It is
-    /// executable if it starts with `#!`.
+    /// executable if it starts with `#!`. For an image, the path is one in the image.
     ///
     /// # Panics
-    /// If the path is empty or absolute, or contains `..`.
+    /// If the path of any other program's file is empty or absolute, or contains `..`.
     #[track_caller]
     pub fn file(mut self, path: impl AsRef<Path>, content: impl Into<Vec<u8>>) -> Self {
         let path = path.as_ref();
+        #[cfg(feature = "images")]
+        if self.is_image() {
+            return self.mount(path.into(), super::image::Source::File(content.into()));
+        }
         let is_inside =
             path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
         assert!(
@@ -104,7 +122,12 @@ impl Program {
     /// The result is cached in `target`, or in `ANATOMY_DISKS`, until a command, a
     /// [`file`](Self::file), or a file of this machine that a command has read changes.
     pub fn prepare(mut self, command: impl Into<Program>) -> Self {
-        let Program { command, content, problem, .. } = command.into();
+        let command = command.into();
+        assert!(
+            !self.is_image() && !command.is_image(),
+            "an image prepares its own volumes, and no other disk"
+        );
+        let Program { command, content, problem, .. } = command;
         self.content.files.extend(content.files);
         self.content.preparation.extend(content.preparation);
         self.content.preparation.push(command);
@@ -127,6 +150,13 @@ impl Program {
     pub async fn output(&self, env: &Env) -> Result<String> {
         let bytes = driver::run(self, env, driver::Purpose::Output).await?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    pub(super) fn is_image(&self) -> bool {
+        #[cfg(feature = "images")]
+        return self.contained.is_some();
+        #[cfg(not(feature = "images"))]
+        false
     }
 
     pub(super) fn named(mut self, name: &str) -> Self {

@@ -8,12 +8,27 @@ pub(super) struct Start {
     host: String,
     port: Option<u16>,
     listening: Vec<SocketAddr>,
+    waits_for_disk: bool,
     pub is_ready: bool,
+    /// Whether it has exited successfully.
+    pub has_completed: bool,
+    /// How often it has failed, and why it has last done so.
+    pub exits: usize,
+    pub last_error: Option<String>,
 }
 
 impl Start {
     pub fn new(host: &str, port: Option<u16>) -> Self {
-        Start { host: host.to_owned(), port, listening: Vec::new(), is_ready: false }
+        Start {
+            host: host.to_owned(),
+            port,
+            listening: Vec::new(),
+            waits_for_disk: false,
+            is_ready: false,
+            has_completed: false,
+            exits: 0,
+            last_error: None,
+        }
     }
 
     /// Computation takes no time, so a server that listens and waits for no sync has finished its start.
@@ -23,7 +38,22 @@ impl Start {
             None => !address.ip().is_loopback(),
         };
         self.is_ready |= !waits_for_disk && listening.iter().any(is_awaited);
-        self.listening = listening;
+        (self.listening, self.waits_for_disk) = (listening, waits_for_disk);
+    }
+
+    pub fn end(&mut self, error: Option<&str>) {
+        self.has_completed = error.is_none();
+        self.is_ready |= self.has_completed;
+        self.exits += usize::from(error.is_some());
+        self.last_error = error.map(str::to_owned);
+        self.listening.clear();
+    }
+
+    /// Returns whether it has finished its start, and other hosts can reach one of the wanted ports.
+    #[cfg(feature = "images")]
+    pub fn is_listening(&self, is_wanted: impl Fn(u16) -> bool) -> bool {
+        !self.waits_for_disk
+            && self.listening.iter().any(|it| !it.ip().is_loopback() && is_wanted(it.port()))
     }
 
     pub fn describe(&self) -> String {
@@ -44,6 +74,7 @@ impl Start {
             }
             _ => "it still waits for its disk".to_owned(),
         };
-        format!("\n  the test waits for the start of {}, but {problem}", self.host)
+        let error = self.last_error.as_ref().map_or_default(|error| format!("; {error}"));
+        format!("\n  the test waits for the start of {}, but {problem}{error}", self.host)
     }
 }

@@ -5,8 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The number of manifests that are read. An index can name another one, or itself.
@@ -38,20 +37,36 @@ pub(crate) struct Layer {
     pub content_digest: Option<String>,
 }
 
-/// The fields of an image's configuration that act in Kubernetes.
-#[derive(Default, Deserialize)]
+/// The fields of an image's configuration that act.
+#[derive(Default, Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Config {
     pub user: Option<String>,
     pub env: Option<Vec<String>>,
     pub entrypoint: Option<Vec<String>>,
     pub cmd: Option<Vec<String>>,
-    pub volumes: Option<BTreeMap<String, IgnoredAny>>,
+    pub volumes: Option<BTreeMap<String, Value>>,
     pub working_dir: Option<String>,
     pub stop_signal: Option<String>,
+    pub healthcheck: Option<Health>,
+}
+
+/// An image's health check. Its times are in nanoseconds, and zero stands for a default.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "PascalCase")]
+#[expect(missing_docs, reason = "they are Docker's")]
+pub struct Health {
+    pub test: Vec<String>,
+    pub interval: u64,
+    pub timeout: u64,
+    pub start_period: u64,
+    pub start_interval: u64,
+    pub retries: u32,
 }
 
 pub(crate) struct Found {
+    /// The whole configuration, which has the digests of the layers.
+    pub document: Value,
     pub config: Config,
     pub layers: Vec<Layer>,
 }
@@ -102,7 +117,7 @@ pub(crate) fn find(source: &dyn Source, name: Option<&str>) -> io::Result<Found>
     }
     let mut digests = digests.into_iter();
     let layers = layers.into_iter().map(|part| Layer { part, content_digest: digests.next() });
-    Ok(Found { config: config.unwrap_or_default(), layers: layers.collect() })
+    Ok(Found { config: config.unwrap_or_default(), layers: layers.collect(), document })
 }
 
 impl Search<'_> {

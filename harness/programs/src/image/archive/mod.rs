@@ -26,6 +26,7 @@ use ring::digest::{Context, SHA256, SHA512};
 use serde_json::Value;
 
 pub(crate) use index::Config;
+pub use index::Health;
 use index::{Layer, Part, Source};
 use tree::Tree;
 
@@ -42,7 +43,7 @@ const JSON_MAX: u64 = 16 << 20;
 pub(crate) struct Archive {
     pub path: PathBuf,
     /// The name or the tag of one of them.
-    name: Option<String>,
+    pub name: Option<String>,
 }
 
 impl Archive {
@@ -61,6 +62,15 @@ impl Archive {
 
     /// Unpacks the image to [`FILES`] in an empty folder, and returns its configuration.
     pub fn unpack(&self, folder: &Path) -> io::Result<Config> {
+        self.unpack_unless(folder, |_| false).map(|(_, config)| config)
+    }
+
+    /// Also returns a digest of the image, and leaves its files out if that `is_known`.
+    pub fn unpack_unless(
+        &self,
+        folder: &Path,
+        is_known: impl Fn(&str) -> bool,
+    ) -> io::Result<(String, Config)> {
         let (scratch, unpacked) = (folder.join("scratch"), folder.join("archive"));
         let parts = match self.path.is_dir() {
             true => Parts::Folder(self.path.clone()),
@@ -71,6 +81,13 @@ impl Archive {
             }
         };
         let image = index::find(&parts, self.name.as_deref())?;
+        let paths =
+            image.layers.iter().filter(|it| it.content_digest.is_none()).map(|it| &it.part.path);
+        let identity = serde_json::to_vec(&(&image.document, Vec::from_iter(paths)))?;
+        let id = hexadecimal(ring::digest::digest(&SHA256, &identity).as_ref());
+        if is_known(&id) {
+            return Ok((id, image.config));
+        }
         let mut files = Tree::create(&folder.join(FILES))?;
         for (Layer { part, content_digest }, number) in image.layers.iter().zip(1..) {
             let mut apply = || {
@@ -88,7 +105,7 @@ impl Archive {
         if let Parts::Tree(_) = parts {
             fs::remove_dir_all(unpacked)?;
         }
-        Ok(image.config)
+        Ok((id, image.config))
     }
 }
 

@@ -17,7 +17,8 @@ impl Scheduler {
         size: i32,
         address: u64,
     ) -> Result<Effect, Errno> {
-        let groups = &self.settings.shared.groups.members;
+        let own = self.credentials(self.process(index).number);
+        let groups = own.as_ref().map_or(&self.settings.shared.groups.members, |it| &it.members);
         if size != 0 {
             usize::try_from(size).ok().filter(|it| *it >= groups.len()).ok_or(Errno::INVAL)?;
             let bytes = Vec::from_iter(groups.iter().flat_map(|it| it.to_le_bytes()));

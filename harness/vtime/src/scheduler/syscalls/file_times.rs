@@ -115,6 +115,7 @@ impl Scheduler {
             if call == Call::statx { (words[3] >> 32) as u16 as u32 } else { words[3] as u32 };
         let inode = identity::lasting(&file, inode, mode);
         let group = self.group_of_volume(&file);
+        let asker = self.emulated_ids(index).filter(|[user, _]| *user != 0);
         let is_report = call != Call::statx && self.disguise_report(&mut words);
         let listed = self.listed_inode(&file);
         // Without a disk, the numbers of a volume's files would not outlast the container.
@@ -127,6 +128,7 @@ impl Scheduler {
         }
         if !self.revise_times(&file, inode, &mut words, places, access)
             && group.is_none()
+            && asker.is_none()
             && !is_report
             && listed.is_none()
             && !has_disk
@@ -137,6 +139,9 @@ impl Scheduler {
             (self.process(index), Vec::from_iter(words.into_iter().flat_map(u64::to_le_bytes)));
         for (id, map) in bytes.as_chunks_mut().0[owner..].iter_mut().zip(["uid_map", "gid_map"]) {
             *id = process.inner_id(map, u32::from_le_bytes(*id)).to_le_bytes();
+        }
+        if let Some(ids) = asker.filter(|_| bytes.as_chunks().0[owner] == [0; 4]) {
+            bytes.as_chunks_mut().0[owner..owner + 2].copy_from_slice(&ids.map(u32::to_le_bytes));
         }
         group.inspect(|it| bytes.as_chunks_mut().0[owner + 1] = it.to_le_bytes());
         process.write(address, &bytes).map(|()| DONE)

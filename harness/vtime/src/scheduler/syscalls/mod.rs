@@ -21,6 +21,7 @@ pub(super) mod syncs;
 mod sysinfo;
 mod terminal;
 mod timer;
+mod users;
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -166,6 +167,7 @@ impl Scheduler {
                 self.has_queues = true;
                 CONTINUE
             }
+            _ if call.is_about_users() => self.user(index, call, arguments)?,
             Call::getgroups => self.list_groups(index, first as i32, second)?,
             Call::arch_prctl => {
                 let pid = self.threads[index].pid;

@@ -50,6 +50,10 @@ impl Scheduler {
                 return self.time_limit_option(index, call, Direction::Receive, arguments);
             } else if SEND_TIMEOUTS.contains(&name) {
                 return self.time_limit_option(index, call, Direction::Send, arguments);
+            } else if (call, name) == (Call::getsockopt, libc::SO_PEERCRED)
+                && let Some(result) = self.describe_peer(index, arguments)
+            {
+                return result;
             }
         }
         let Some(member) = &self.member else { return Ok(CONTINUE) };
