@@ -66,17 +66,14 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup default 1.100
-      - run: cargo build --release --locked
+      # The release check `archive` tries it.
+      - run: .ci/archive --untested
       - name: Check that the tag names the version of the programs
         run: test "$(target/release/anatomy --version)" = "anatomy ${GITHUB_REF_NAME#v}"
-      - name: Pack the programs
-        run: |
-          tar -czf "anatomy-${GITHUB_REF_NAME#v}-linux-$(uname -m).tar.gz" LICENSE \
-            -C target/release anatomy mini-apiserver mini-etcd mini-mesh
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.system }}
-          path: anatomy-*.tar.gz
+          path: target/archive/anatomy-*.tar.gz
 
   release:
     needs: [run, release-check, programs]

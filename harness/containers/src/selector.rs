@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use mini_apiserver::kubelet::{matches_pattern, repository};
+use harness_env::pattern::matches_pattern;
+use mini_apiserver::kubelet::repository;
 
 /// The last part of an image's path without its tag, or a whole reference in which `*` stands for any text.
 #[derive(Clone, Debug, PartialEq, Eq)]

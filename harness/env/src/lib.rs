@@ -18,6 +18,7 @@ mod lock;
 pub mod luck;
 pub mod net;
 mod parallel;
+pub mod pattern;
 pub mod real;
 pub mod rng;
 pub mod shell;

@@ -7,6 +7,14 @@ use harness_vtime::Exit;
 use crate::crashes::{Crash, Panic};
 use crate::log::{Line, Log};
 
+/// What test runners print in the line that names a failed test, and then what other commands print about a failure.
+const FAILURE_MARKS: [&[&str]; 2] = [
+    &["FAILED ", "FAIL: ", "ERROR: test", "not ok ", "✖ ", "✕ ", "✗ ", "● ", " FAIL ", "Failure:"],
+    &["Assert", "assert", "FAIL", "Error", "expected"],
+];
+const QUOTED_TEST_LINES: usize = 25;
+const LINE_MAX: usize = 200;
+
 /// The end of a program's first process.
 #[derive(Clone, Debug)]
 pub struct Ending {
@@ -42,6 +50,35 @@ impl Ending {
     /// Returns the line that best explains the exit.
     pub fn error_line(&self) -> Option<String> {
         self.log.cause().or(self.log.lines().next_back()).map(Line::message)
+    }
+
+    /// Describes the failure of a test runner called `name`. The first line tells it from other failures.
+    pub fn describe_failed_tests(&self, name: &str) -> String {
+        let lines = Vec::from_iter(
+            self.log.lines().map(|line| line.text.trim_end()).filter(|it| !it.is_empty()),
+        );
+        let find = |marks: &[&str]| {
+            lines.iter().position(|line| marks.iter().any(|mark| line.contains(mark)))
+        };
+        let marked = FAILURE_MARKS.iter().find_map(|marks| find(marks));
+        let first = lines.len().saturating_sub(QUOTED_TEST_LINES);
+        let first = marked.map_or(first, |marked| marked.min(first));
+        let shorten = |line: &&str| String::from_iter(line.chars().take(LINE_MAX));
+        let quoted = String::from_iter(
+            lines
+                .iter()
+                .skip(first)
+                .take(QUOTED_TEST_LINES)
+                .map(|it| format!("\n  {}", shorten(it))),
+        );
+        match marked.map(|index| &lines[index]).or(lines.last()) {
+            Some(title) => format!(
+                "{}\n{name} has ended with {}, after printing:{quoted}",
+                shorten(&title.trim()),
+                self.exit
+            ),
+            None => format!("{name} has ended with {}", self.exit),
+        }
     }
 
     /// Returns its exit, with that line.

@@ -50,6 +50,16 @@ pub trait Owner: Send {
         true
     }
 
+    /// Returns what the program's clocks show at a moment of the simulation.
+    fn clock(&mut self, clock: Clock) -> Clock {
+        clock
+    }
+
+    /// Returns the time of the simulation in which those clocks advance by `wait`.
+    fn time_for(&self, wait: Duration) -> Duration {
+        wait
+    }
+
     /// Looks at the program whenever all its threads wait. Returns whether that can have woken one of them.
     fn inspect(&mut self, _child: &mut Child, _rest: &Rest) -> impl Future<Output = bool> + Send {
         async { false }
@@ -136,7 +146,8 @@ impl Supervisor {
         self.child.enter_run(env.identity());
         loop {
             let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
-            let advanced = self.child.advance(Clock { elapsed: world.now(), wall });
+            let clock = owner.clock(Clock { elapsed: world.now(), wall });
+            let (began, advanced) = (world.now(), self.child.advance(clock));
             let mut rest = advanced.inspect_err(|_| self.take_last_lines(owner))?;
             self.take(&mut rest, owner);
             if is_interrupted() {
@@ -157,7 +168,8 @@ impl Supervisor {
             if let Some(exit) = rest.exit {
                 return Ok(exit);
             }
-            let wait = rest.deadline.map_or(IDLE, |at| at.saturating_sub(world.now()).min(IDLE));
+            let wait = rest.deadline.map_or(IDLE, |at| at.saturating_sub(clock.elapsed).min(IDLE));
+            let wait = owner.time_for(wait).saturating_sub(world.now() - began);
             let woken = self.child.woken();
             tokio::select! {
                 biased;

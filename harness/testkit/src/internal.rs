@@ -2,6 +2,7 @@
 
 pub use crate::kubernetes::Kubernetes;
 pub use crate::operator::GENERAL as CHECKS;
+pub use crate::search::{Accepted, accept_for_search, accepted_for_search};
 pub use crate::search::{Confirmation, ConfirmationResult, Rounds, Task as RoundTask, Tried};
 
 /// Returns the names and the description of each fault.

@@ -3,7 +3,7 @@
 /// The characters of the names and hashes that Kubernetes generates (apimachinery `rand.String`).
 const GENERATED: &str = "bcdfghjklmnpqrstvwxz2456789";
 
-pub(crate) use mini_apiserver::kubelet::matches_pattern as matches;
+pub(crate) use harness_env::pattern::matches_pattern as matches;
 
 /// Replaces the generated suffixes, hashes and uids in a name by `*`. Another build of a program has other ones.
 pub(crate) fn without_random(name: &str) -> String {

@@ -73,6 +73,7 @@ pub struct Launch {
     permission_hint: Option<&'static str>,
     is_shuffled: bool,
     counts_readings: bool,
+    ignores_jumps: bool,
     has_long_output: bool,
     disk: Option<Disk>,
     points: Points,
@@ -123,6 +124,7 @@ impl Launch {
             permission_hint: None,
             is_shuffled: false,
             counts_readings: false,
+            ignores_jumps: false,
             has_long_output: false,
             disk: None,
             points: Points::default(),
@@ -250,6 +252,12 @@ impl Launch {
     /// passes. client-go names an Event by its nanosecond.
     pub fn count_readings(&mut self) -> &mut Self {
         self.counts_readings = true;
+        self
+    }
+
+    /// Keeps the length of a wait for a time of the wall clock, also if that clock jumps.
+    pub fn ignore_clock_jumps(&mut self) -> &mut Self {
+        self.ignores_jumps = true;
         self
     }
 
@@ -463,6 +471,7 @@ impl Launch {
             journal,
             is_shuffled: self.is_shuffled,
             counts_readings: self.counts_readings,
+            ignores_jumps: self.ignores_jumps,
             disk: self.disk,
             points: self.points,
             compiler: self.compiler,

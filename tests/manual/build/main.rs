@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// What the fragments of a page take for granted. `any()` has every type, and `it/stubs.rs` has the missing crates.
-const CONTEXTS: [(&str, &str); 7] = [
+const CONTEXTS: [(&str, &str); 8] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};
@@ -21,6 +21,7 @@ const CONTEXTS: [(&str, &str); 7] = [
          let stop = std::future::pending::<()>();",
     ),
     ("docs/library/images.md", "use anatomy_cluster::{Chaos, Program};"),
+    ("docs/search.md", "use anatomy_cluster::{Chaos, Program, Suite};"),
     ("docs/library/programs.md", "use anatomy_cluster::{Postgres, Program, Redis};"),
     (
         "docs/library/search.md",

@@ -24,6 +24,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 4] = [
     (
         "Find failures",
         &[
+            ("search", "Test your own services with your own tests"),
             ("sweep", "Try many seeds"),
             ("fuzz", "Try random faults"),
             ("interactions", "Find and fix outages, or check a pull request's manifests"),
@@ -54,6 +55,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 4] = [
 
 const FIRST_STEPS: &str = "\
 Examples:
+  anatomy search -- pytest tests/e2e
   anatomy run grpc-quota
   anatomy run zone-loss-9 --seed 3
   anatomy run endpoints-null --set linkerd=1.0.0

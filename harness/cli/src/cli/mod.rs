@@ -37,7 +37,7 @@ use std::sync::atomic::Ordering;
 use args::WorkerArgs;
 use commands::{
     Command, answer, check, compare, completions, cover, cutsets, explain, export, fuzz,
-    interactions, list, merge, new, replay, report, run, schema, sweep, test, verify,
+    interactions, list, merge, new, replay, report, run, schema, search, sweep, test, verify,
 };
 use engine::{CannotRun, Engine, Runner};
 use error::CliError;
@@ -55,7 +55,9 @@ pub fn main() -> ExitCode {
     let status =
         dispatch(arguments, Runner::Simulator, Engine::of_workers).unwrap_or_else(|error| {
             error.print();
-            if error.code() != 0 && words.get(1).is_some_and(|word| word == "test") {
+            if error.code() != 0
+                && words.get(1).is_some_and(|word| word == "test" || word == "search")
+            {
                 test::earlier_result::invalidate(&words, &error.text());
             }
             error.code()
@@ -103,6 +105,7 @@ fn dispatch(
         Command::Test(args) => {
             test::run::run(&args, arguments.iter().map(|it| it.to_string_lossy().into()).collect())
         }
+        Command::Search(args) => search::run(&args),
         Command::TestWorker => test::worker::answer(&request::program_hash()),
         Command::List(args) => list::list(&args),
         Command::New(args) => new::new(&args),

@@ -70,13 +70,33 @@ pub fn tries(text: &str) -> Result<usize, String> {
 }
 
 /// One of several equal parts of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(try_from = "String", into = "String")]
 pub struct Shard {
     index: usize,
     count: usize,
 }
 
+impl TryFrom<String> for Shard {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        shard(&text)
+    }
+}
+
+impl From<Shard> for String {
+    fn from(shard: Shard) -> String {
+        shard.to_string()
+    }
+}
+
 impl Shard {
+    /// Returns its index, and the number of parts.
+    pub fn parts(self) -> (usize, usize) {
+        (self.index, self.count)
+    }
+
     /// Returns the items of this part: every `count`-th one.
     pub fn of<T>(shard: Option<Shard>, items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
         let Shard { index, count } = shard.unwrap_or(Shard { index: 0, count: 1 });

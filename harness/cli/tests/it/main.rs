@@ -36,6 +36,7 @@ mod recovery;
 mod releases;
 mod rules;
 mod screen;
+mod search_command;
 mod shop;
 mod small;
 mod stale_routes;

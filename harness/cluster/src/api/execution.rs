@@ -31,6 +31,8 @@ use crate::search::injector::injector;
 use crate::search::shared::trace::Execution;
 #[cfg(feature = "kubernetes")]
 use crate::servers::kubernetes::diagnosis;
+#[cfg(feature = "programs")]
+use crate::servers::programs::drives::programs;
 use crate::state::directory::Directory;
 use crate::state::observer::observer;
 use crate::state::report::{Shown, fail, report};
@@ -77,7 +79,12 @@ impl Builder {
     ) -> Execution<T> {
         // Destructors can use the files until the simulator has dropped all tasks.
         let directory = Arc::<Directory>::default();
-        let artifacts = artifacts::requested_directory().filter(|_| self.config.detail.has_report);
+        let artifacts = self
+            .config
+            .artifacts
+            .clone()
+            .or_else(artifacts::requested_directory)
+            .filter(|_| self.config.detail.has_report);
         let director = async |world: World| {
             let mut value = None;
             world.keep_logs(KEPT_EVENTS);
@@ -157,7 +164,7 @@ impl Builder {
             tokio::select! {
                 biased;
                 result = refuse_blocking(test) => result,
-                () = sleep(self.config.time_limit) => {
+                () = time_limit(self.config.time_limit) => {
                     fail_for_lack_of_time(self.config.time_limit);
                     Ok(())
                 }
@@ -177,6 +184,15 @@ impl Builder {
         if result.is_err() {
             fail("the test panicked".to_owned());
         }
+    }
+}
+
+/// Ends when the test has taken too long. A suite has limits of its own, which depend on the faults.
+async fn time_limit(limit: Duration) {
+    sleep(limit).await;
+    #[cfg(feature = "programs")]
+    while programs().is_suite_running.get() {
+        sleep(limit).await;
     }
 }
 
@@ -216,6 +232,9 @@ fn transcribe(replay: String) -> Transcript {
         details += &format!("\n{waits}");
     }
     let mut logs = world().recent_logs();
+    // The message of its failure has a suite's lines.
+    #[cfg(feature = "programs")]
+    logs.retain(|event| !programs().gateways.borrow().contains_key(&event.machine));
     // Servers print banners as they start, which would fill the report.
     let first_fault = timeline().first_fault().unwrap_or_default();
     let routine = logs.iter().take_while(|event| event.at < first_fault && event.level == "INFO");

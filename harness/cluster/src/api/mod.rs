@@ -16,4 +16,6 @@ mod search;
 mod seeds;
 mod servers;
 pub(crate) mod sim;
+#[cfg(feature = "programs")]
+pub(crate) mod suite;
 mod wiring;

@@ -9,16 +9,16 @@ use harness_sim::chance;
 use super::builder::Builder;
 use super::seeds::or_panic;
 use super::sim::Sim;
-use crate::model::config::Detail;
+use crate::model::config::{Config, Detail};
 use crate::model::error::Result;
 use crate::model::outcome::Failure;
-use crate::model::schedule::Schedule;
 use crate::runner::settings::number_from_env;
 use crate::search::driver;
 use crate::search::driver::isolation::Subject;
 use crate::search::driver::replay::{Replay, parse};
 use crate::search::driver::summary::Search;
 use crate::search::driver::trial::Trial;
+use crate::search::shared::origin::Order;
 
 /// # Fault search
 impl Builder {
@@ -60,13 +60,7 @@ impl Builder {
         if let Some(budget) = number_from_env("ANATOMY_SCHEDULES") {
             search.config.budget = NonZero::get(budget);
         }
-        let run = |schedule: &Schedule, detail| {
-            let mut builder = search.clone();
-            builder.config.schedule = Some(schedule.clone());
-            builder.config.detail = detail;
-            let seed = schedule.seed.unwrap_or(self.config.seed);
-            Trial::new(builder.execute_traced(seed, replay.command(schedule), &test))
-        };
+        let run = |order: &Order| search.run_order(order, replay.command(&order.schedule), &test);
         // The driver is not generic, so that each test does not compile it again.
         let subject = Subject {
             run: &run,
@@ -109,7 +103,7 @@ impl Builder {
         self
     }
 
-    /// Pins a [`Schedule`] that a search has reported, as a regression test. [`Sim::chaos`] then
+    /// Pins a [`Schedule`](crate::Schedule) that a search has reported, as a regression test. [`Sim::chaos`] then
     /// injects exactly these faults, and `search` executes only this one run.
     ///
     /// The test fails if one of the faults no longer occurs, or has no effect.
@@ -120,6 +114,39 @@ impl Builder {
     pub fn schedule(mut self, schedule: &str) -> Self {
         self.config.schedule = Some(parse(schedule));
         self
+    }
+
+    /// Searches for the command `anatomy search`, from the main thread of a process that has no other work.
+    #[cfg(feature = "images")]
+    #[doc(hidden)]
+    pub fn search_for(
+        mut self,
+        front: &dyn driver::command::Front,
+        options: &driver::command::Options,
+        test: impl AsyncFn(Sim) -> Result + Sync,
+    ) -> std::io::Result<driver::command::Searched> {
+        self.config.artifacts.clone_from(&options.artifacts);
+        let run =
+            &|order: &Order| self.run_order(order, front.replay(&order.schedule.one_line()), &test);
+        let subject = Subject {
+            run,
+            warm_up: &|| self.warm_up(),
+            identity: String::new(),
+            depends_on_chance: false,
+        };
+        driver::command::search(&self.config, &subject, options, front)
+    }
+
+    fn run_order<T: Send>(
+        &self,
+        order: &Order,
+        replay: String,
+        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
+    ) -> Trial {
+        let Order { schedule, detail, guidance } = order.clone();
+        let seed = schedule.seed.unwrap_or(self.config.seed);
+        let config = Config { schedule: Some(schedule), detail, guidance, ..self.config.clone() };
+        Trial::new(Builder { config, ..self.clone() }.execute_traced(seed, replay, test))
     }
 
     /// Initialises the simulated servers' statics, so that each forked run need not.

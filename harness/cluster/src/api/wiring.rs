@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use harness_sim::{ProcessId, World};
+use tokio::sync::watch;
 
 use crate::faults::active::{Faults, faults};
 use crate::faults::datagrams::{self, Datagrams};
@@ -27,6 +28,7 @@ use crate::servers::programs::assertions::ProgramAssertions;
 use crate::servers::programs::drives::{Programs, programs};
 use crate::state::conversations::{Conversations, conversations};
 use crate::state::directory::Directory;
+use crate::state::disturbance::Disturbance;
 use crate::state::observer::Observer;
 use crate::state::report::Report;
 use crate::state::timeline::{Timeline, timeline};
@@ -54,6 +56,7 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     state::add(RealFiles::default());
     state::add(Observer::default());
     state::add(directory);
+    state::add(watch::Sender::new(Disturbance::default()));
     #[cfg(feature = "programs")]
     state::add(Programs::default());
     #[cfg(feature = "programs")]
@@ -66,10 +69,11 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
 /// Must be called before `chaos`. An origin stays here, and each of its copies goes on with another schedule.
 #[cfg(feature = "programs")]
 pub(super) fn branch() {
-    if let Some(Order { schedule, detail }) = origin::serve() {
+    if let Some(Order { schedule, detail, guidance }) = origin::serve() {
         // An injector does nothing before its first window.
         state::replace(Injector::new(&schedule, detail));
-        let config = Config { schedule: Some(schedule), detail, ..Config::clone(&config()) };
+        let config =
+            Config { schedule: Some(schedule), detail, guidance, ..Config::clone(&config()) };
         state::replace(config);
     }
 }
@@ -86,6 +90,7 @@ fn observe_io() {
         let event = &transfer.event;
         if let Some(message) = event.message.as_ref().filter(|_| has_report)
             && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
+            && !enters_gateway(event.process, message.flow)
         {
             timeline().record(&transfer);
         }
@@ -95,6 +100,15 @@ fn observe_io() {
         }
     });
     datagrams::observe();
+}
+
+/// The timeline has the same message between the gateway and the service.
+fn enters_gateway(_process: ProcessId, _flow: [std::net::SocketAddr; 2]) -> bool {
+    #[cfg(feature = "programs")]
+    if let Some(unit) = units().of(_process).filter(|_| _flow[0].ip() == _flow[1].ip()) {
+        return programs().gateways.borrow().contains_key(&unit.host);
+    }
+    false
 }
 
 fn name_in_timeline(process: ProcessId) -> String {

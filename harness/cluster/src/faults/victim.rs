@@ -15,8 +15,10 @@ use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::model::kinds::Action;
 use crate::model::naming::TEST_HOST;
+use crate::state::disturbance::Lasting;
 use crate::state::report::Shown;
 use crate::state::timeline::timeline;
+use crate::state::world;
 
 /// The default of Kubernetes.
 const GRACE: Duration = Duration::from_secs(30);
@@ -109,10 +111,10 @@ impl Victim {
 
     pub fn inject(self, injection: Injection) -> Undo {
         timeline().mark_fault();
-        units().restarts.on_fault_start();
+        let lasting = Lasting::begin(Some(world().ip(&self.host)));
         let undo = self.begin(injection);
         Box::new(move || {
-            units().restarts.on_fault_end();
+            drop(lasting);
             undo();
         })
     }

@@ -32,6 +32,11 @@ const HIDDEN_VARIABLES: [&str; 7] = [
     "KUBERNETES_SERVICE_PORT",
 ];
 
+/// Returns whether code in a simulation may see this variable of the process.
+pub fn is_inherited(name: &str) -> bool {
+    !HIDDEN_VARIABLES.iter().any(|hidden| hidden.eq_ignore_ascii_case(name))
+}
+
 /// What the faults, which are in a higher layer, need to learn about unchanged code.
 pub(crate) trait Observer {
     fn on_file_change(&self, call: FileCall<'_>, path: &Path, follows_another: bool);
@@ -113,9 +118,7 @@ impl System for SimSystem {
         let variables = state::find::<Variables>();
         match variables.and_then(|variables| variables.get(units().caller().as_deref(), name)) {
             Some(value) => Variable::Set(self.keep(value)),
-            None if HIDDEN_VARIABLES.iter().any(|hidden| hidden.eq_ignore_ascii_case(name)) => {
-                Variable::Unset
-            }
+            None if !is_inherited(name) => Variable::Unset,
             None => Variable::Inherited,
         }
     }

@@ -8,7 +8,7 @@ use harness_sim::{Exit, Process, ProcessId};
 use send_wrapper::SendWrapper;
 
 use super::machines::machines;
-use super::restarts::Restarts;
+use super::restarts;
 use super::unit::Unit;
 use super::user_code::user_code;
 use crate::model::naming::process_label;
@@ -26,7 +26,6 @@ pub(crate) struct Units {
     restarted: RefCell<Vec<String>>,
     /// Those that were passed to `Sim::allow_worker_crashes`.
     pub resilient: RefCell<Vec<String>>,
-    pub restarts: Restarts,
     /// The mounts of all pods so far.
     pub(super) mounts: Rc<RefCell<Vec<Mount>>>,
 }
@@ -171,7 +170,7 @@ async fn await_exit(process: Process) {
                 report().note(format!("{} exited: {error}", unit.label()));
             }
             if units().restarts(&unit) {
-                units().restarts.delay(&unit).await;
+                restarts::delay(&unit).await;
                 if unit.process().id == process.id && !unit.is_stopping.get() {
                     units().relaunch(&unit);
                 }

@@ -1,12 +1,14 @@
 //! The settings of a run, apart from its servers. [`Builder`](crate::Builder) documents them.
 
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use harness_env::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::schedule::Schedule;
+use super::suite::Guidance;
 
 /// 1 January 2027. It is fixed, so that a seed repeats, and recent, so that real certificates are valid.
 const DEFAULT_START: i64 = 1_798_761_600;
@@ -29,6 +31,9 @@ pub(crate) struct Config {
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,
     pub detail: Detail,
+    pub guidance: Guidance,
+    /// It replaces `ANATOMY_ARTIFACTS`.
+    pub artifacts: Option<PathBuf>,
 }
 
 impl Default for Config {
@@ -49,6 +54,8 @@ impl Default for Config {
             keeps_going: false,
             real_time_limit: None,
             detail: Detail::REPORT,
+            guidance: Guidance::default(),
+            artifacts: None,
         }
     }
 }

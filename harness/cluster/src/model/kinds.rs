@@ -48,6 +48,10 @@ macro_rules! kinds {
             $($(#[$doc])+ $kind,)+
         }
 
+        /// Every kind.
+        #[cfg(feature = "images")]
+        pub const KINDS: &[Chaos] = &[$(Chaos::$kind),+];
+
         impl Chaos {
             /// Every kind except [`HttpError`](Self::HttpError), including those that later releases add. A
             /// [search](crate::Builder::search) spends no runs on the kinds that cannot affect their target.

@@ -10,3 +10,4 @@ pub(crate) mod observed;
 pub(crate) mod outcome;
 pub(crate) mod pod;
 pub(crate) mod schedule;
+pub(crate) mod suite;

@@ -19,14 +19,21 @@ pub(crate) fn process_label(host: &str, process: &str) -> String {
 
 #[track_caller]
 pub(crate) fn check_name(name: &str) {
-    let is_valid = name.starts_with(|it: char| it.is_ascii_lowercase())
+    if let Some(problem) = name_problem(name) {
+        panic!("{problem}");
+    }
+}
+
+/// Returns why a host cannot have this name.
+pub fn name_problem(name: &str) -> Option<String> {
+    let has_valid_letters = name.starts_with(|it: char| it.is_ascii_lowercase())
         && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-' | '_' | '.'));
-    assert!(
-        is_valid,
-        "invalid name {name:?}: start with a letter, and use only a-z, 0-9, `-`, `_` and `.`"
-    );
-    assert!(
-        name.len() <= NAME_MAX && name.split('.').all(|label| !label.is_empty()),
-        "invalid name {name:?}: use at most {NAME_MAX} characters, and a dot only between others"
-    );
+    let advice = if !has_valid_letters {
+        "start with a letter, and use only a-z, 0-9, `-`, `_` and `.`".to_owned()
+    } else if name.len() > NAME_MAX || name.split('.').any(str::is_empty) {
+        format!("use at most {NAME_MAX} characters, and a dot only between others")
+    } else {
+        return None;
+    };
+    Some(format!("invalid name {name:?}: {advice}"))
 }

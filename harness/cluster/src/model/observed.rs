@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::outcome::inconclusive;
 use super::schedule::Schedule;
+use super::suite::{SuiteRun, SuiteTally};
 
 /// A summary or a failure names this many conditions.
 const CONDITIONS_SHOWN: usize = 10;
@@ -26,6 +27,7 @@ pub(crate) struct Observed {
     pub workloads: Workloads,
     /// A hash of each two consecutive calls with their outcomes, without numbers.
     pub patterns: BTreeSet<u64>,
+    pub suite: Option<SuiteRun>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -70,10 +72,12 @@ pub(crate) struct Tally {
     /// The number of runs that met each condition.
     conditions: BTreeMap<String, usize>,
     workloads: Workloads,
+    pub suite: SuiteTally,
 }
 
 impl Tally {
     pub fn add(&mut self, run: &Observed) {
+        run.suite.iter().for_each(|suite| self.suite.add(suite));
         for (name, is_met) in &run.conditions {
             *self.conditions.entry(name.clone()).or_default() += usize::from(*is_met);
         }
@@ -113,7 +117,7 @@ impl Tally {
                 calls.all
             ))
         });
-        problem.map(|problem| inconclusive(&problem))
+        problem.or(self.suite.too_many_excuses()).map(|problem| inconclusive(&problem))
     }
 
     /// As [`Tally::no_success`], for the replay of a schedule. A fix may leave its faults or its shrunk input
@@ -131,7 +135,7 @@ impl Tally {
 
     /// Returns indented lines, each after a line break.
     pub fn describe(&self) -> String {
-        let mut text = String::new();
+        let mut text = self.suite.describe();
         if !self.workloads.is_empty() {
             let calls @ CallCounts { all, succeeded, without_effect, disturbed } = self.calls();
             let unknown = calls.unknown();

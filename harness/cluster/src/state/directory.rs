@@ -19,7 +19,7 @@ use harness_sim::program_driver::outside;
 use crate::state;
 
 /// Replaces the system's temporary directory in a search, whose runs can be killed before they clean up.
-pub(crate) static PARENT: OnceLock<PathBuf> = OnceLock::new();
+pub(crate) static PARENT: Lock<Option<PathBuf>> = Lock::new(None);
 
 /// A directory that is created on first use, and removed when it is dropped.
 #[derive(Default)]
@@ -91,9 +91,10 @@ impl Directory {
 fn create_unique() -> io::Result<PathBuf> {
     static CREATED: AtomicU64 = AtomicU64::new(0);
     static GUARD: Once = Once::new();
-    let parent = PARENT.get().cloned().unwrap_or_else(std::env::temp_dir);
+    let of_search = PARENT.lock().clone();
+    let parent = of_search.clone().unwrap_or_else(std::env::temp_dir);
     let prefix = format!("anatomy-{:07}-", std::process::id());
-    if PARENT.get().is_none() {
+    if of_search.is_none() {
         let prefix = parent.join(&prefix);
         // A run's own thread cannot start programs.
         GUARD.call_once(|| {

@@ -8,6 +8,7 @@
 
 pub(crate) mod conversations;
 pub(crate) mod directory;
+pub(crate) mod disturbance;
 mod folding;
 pub(crate) mod journal;
 mod messages;

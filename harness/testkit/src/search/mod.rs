@@ -33,6 +33,8 @@ pub use record::service_gaps::ServiceGap;
 pub(crate) use record::service_gaps::ServiceGaps;
 pub use record::violation::Remedy;
 pub(crate) use record::violation::{Basis, Damage, HOST, Violation};
+pub use report::accepted::{accept_for_search, accepted_for_search};
+pub use report::accepted_file::Accepted;
 pub use report::coverage::{Coverage, Passed, Summary};
 pub(crate) use report::failure::FailedRun;
 pub use report::failure::Failure;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use mini_apiserver::kubelet::matches_pattern;
+use harness_env::pattern::matches_pattern;
 
 use super::Programs;
 use super::machine::log_loss;

@@ -36,7 +36,7 @@ use harness_http::SharedConnection;
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
-pub use rules::{InvalidRule, RULES_ANNOTATION, Rule, matches_pattern, repository};
+pub use rules::{InvalidRule, RULES_ANNOTATION, Rule, repository};
 pub use runtime::{Port, Runtime, Sandbox};
 
 use crate::controller::events::Recorder;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use harness_env::pattern::matches_pattern;
 use serde_json::Value;
 
 use crate::rest_client::accessors;
@@ -203,15 +204,6 @@ pub fn repository(image: &str) -> &str {
 /// Whether a text matches a pattern, if there is one.
 fn allows(pattern: &Option<String>, text: &str) -> bool {
     pattern.as_ref().is_none_or(|pattern| matches_pattern(pattern, text))
-}
-
-/// Whether a text matches a pattern, in which `*` stands for any text.
-pub fn matches_pattern(pattern: &str, text: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let Some(rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-    let rest = parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1));
-    rest.is_some_and(|rest| rest.ends_with(last))
 }
 
 #[cfg(test)]

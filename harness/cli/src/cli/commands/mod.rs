@@ -20,6 +20,7 @@ pub mod replay;
 pub mod report;
 pub mod run;
 pub mod schema;
+pub mod search;
 pub mod sweep;
 pub mod test;
 pub mod verify;
@@ -42,6 +43,7 @@ use replay::args::ReplayArgs;
 use report::args::ReportArgs;
 use run::args::RunArgs;
 use schema::args::SchemaArgs;
+use search::args::SearchArgs;
 use sweep::args::SweepArgs;
 use test::args::TestArgs;
 use verify::args::VerifyArgs;
@@ -64,6 +66,8 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
+    /// Search your services for faults that break them, with your own tests as the workload
+    Search(Box<SearchArgs>),
     /// Test an unchanged Kubernetes operator, in any language, under injected faults
     Test(Box<TestArgs>),
     /// List the built-in scenarios with their acts, factors and levels

@@ -6,10 +6,10 @@
 use std::path::{Path, PathBuf};
 
 use super::{Files, Output, Reserved};
-use crate::cli::commands::Command;
 use crate::cli::commands::export::args::ExportCommand::{Ctk, CtkExperiment, Trace};
 use crate::cli::commands::test::args::TestArgs;
 use crate::cli::commands::test::settings::{Settings, Step};
+use crate::cli::commands::{Command, search};
 use crate::cli::inspection::ARTIFACT_ENTRIES;
 use harness_scenario::given_programs::PREFIX;
 
@@ -77,8 +77,8 @@ impl<'a> Files<'a> {
                 .reads(&args.files)
                 .accumulates("--out", &args.out)
                 .writes("--json", &args.json.path),
-            // Its inputs depend on the settings file, so it calls `of_test` after reading that.
-            Command::Test(_) => Files::default(),
+            // Their inputs depend on the settings file, so they ask again after reading that.
+            Command::Test(_) | Command::Search(_) => Files::default(),
             Command::New(_)
             | Command::Schema(_)
             | Command::Completions(_)
@@ -105,6 +105,21 @@ impl<'a> Files<'a> {
             .writes("--junit", &args.junit)
             .writes("--html", &args.html)
             .reserves("--accept", args.accept.then(|| accepted_file.to_owned()))
+    }
+
+    /// Returns the files of `anatomy search`.
+    pub fn of_search(settings: &'a search::args::Settings, accepted_file: &Path) -> Self {
+        Files::default()
+            .reads(&settings.compose)
+            .reads(settings.postgres.iter().map(|it| value(it)))
+            .reads(
+                [&settings.command, &settings.program, &settings.check]
+                    .into_iter()
+                    .flat_map(|it| named_files(it, None)),
+            )
+            .writes("--json", &settings.json)
+            .writes("--junit", &settings.junit)
+            .reserves("--accept", settings.accept.then(|| accepted_file.to_owned()))
     }
 
     fn simulating(scenario: &'a str, settings: &[String]) -> Self {

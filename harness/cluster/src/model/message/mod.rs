@@ -94,6 +94,21 @@ impl Decoder {
         })
     }
 
+    /// Decodes a write of the server, and returns whether it has an error. That is `None` for an unknown protocol.
+    #[cfg(feature = "programs")]
+    pub fn is_error(&mut self, bytes: &[u8]) -> Option<bool> {
+        let topic = self.decode(Sender::Server, bytes).map_or_default(|decoded| decoded.topic);
+        match self {
+            Decoder::Postgres(_) => {
+                Some(["ERROR ", "FATAL ", "PANIC "].iter().any(|it| topic.contains(it)))
+            }
+            Decoder::Redis => {
+                Some(bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-")))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns whether PostgreSQL has a transaction open on this connection.
     pub fn is_in_transaction(&self) -> bool {
         matches!(self, Decoder::Postgres(session) if session.is_in_transaction())

@@ -124,6 +124,11 @@ pub(crate) enum Call {
 }
 
 impl Schedule {
+    /// Returns the kind of each fault, in order.
+    pub fn kinds(&self) -> Vec<super::kinds::Chaos> {
+        self.faults.iter().map(|fault| fault.action.kind()).collect()
+    }
+
     /// Returns the number of faults.
     pub fn fault_count(&self) -> usize {
         self.faults.len()

@@ -20,11 +20,14 @@ use serde::{Deserialize, Serialize};
 use super::pool::Pool;
 use super::process::tail;
 use super::progress::with_progress;
+use super::replay::pin_line;
 use super::stages::{self, Outcome, Task};
-use super::trial::{Executor, Run};
+use super::summary::{Finding, Kind};
+use super::trial::{Executor, Run, Status};
 use crate::model::config::Detail;
-use crate::runner::settings::test_name;
+use crate::runner::settings::{jobs, test_name};
 use crate::runner::terminal::{print_uncaptured, print_warnings};
+use crate::search::shared::origin::Order;
 use crate::state::directory::{Directory, PARENT};
 
 /// Has the test process's ID and the directory with the files below, as `ID:PATH`.
@@ -125,16 +128,18 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
     (subject.warm_up)();
     // Each status replaces the last one at once, so that the reader never sees an empty file.
     let draft = Lock::new(directory.join(STATUS).with_extension("new"));
-    let show_status = &|text| {
+    let show_status = &|Status { text, .. }| {
         let draft = draft.lock();
         _ = fs::write(&*draft, text).and_then(|()| fs::rename(&*draft, directory.join(STATUS)));
     };
-    let show_finding = &|text| {
+    let show = |text: String| {
         let file = File::options().append(true).open(directory.join(FINDINGS));
-        _ = file.and_then(|mut file| file.write_all(with_test_name(text).as_bytes()));
+        _ = file.and_then(|mut file| file.write_all(text.as_bytes()));
     };
-    let pool = Some(Lock::new(Pool::new(directory, task.warm_starts)));
-    let executor = Executor { run: subject.run, pool, show_status, show_finding };
+    let pool = Some(Lock::new(Pool::new(directory, task.warm_starts, jobs())));
+    let on_finding = &|finding: &Finding| announce(task, finding, show);
+    let executor =
+        Executor { run: subject.run, pool, show_status, on_finding, recovery: Lock::default() };
     stages::search(task, &executor)
 }
 
@@ -143,19 +148,27 @@ fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
     let executor = Executor {
         run,
         pool: None,
-        show_status: &|text| *status.lock() = text,
-        show_finding: &|text| print_uncaptured(with_test_name(text).trim_end()),
+        show_status: &|new| *status.lock() = new.text,
+        on_finding: &|finding| announce(task, finding, |text| print_uncaptured(text.trim_end())),
+        recovery: Lock::default(),
     };
     with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
 }
 
-fn with_test_name(text: String) -> String {
-    format!("{}: {text}\n", test_name().unwrap_or("search".to_owned()))
+/// Shows a finding of a search that goes on, and returns whether it does.
+fn announce(task: &Task, finding: &Finding, show: impl Fn(String)) -> bool {
+    if let (true, Kind::Found { run } | Kind::NotShrunk { run }) = (task.keeps_going, finding.kind)
+    {
+        let (name, pin) = (test_name().unwrap_or("search".to_owned()), pin_line(&finding.schedule));
+        let message = finding.message.lines().next().unwrap_or_default();
+        show(format!("{name}: found in run {run}: {message}\n  {pin}\n"));
+    }
+    task.keeps_going
 }
 
 /// Checks that the worker has searched the case of this process, by repeating its first run here.
 fn confirm(mut outcome: Outcome, task: &Task, run: &Run<'_>) -> Response {
-    let own = || run(task.first_schedule(), Detail::RESULT).fingerprint();
+    let own = || run(&Order::new(task.first_schedule(), Detail::RESULT)).fingerprint();
     if outcome.fingerprint.is_none() || own() == outcome.fingerprint {
         return Ok(outcome);
     }
@@ -253,7 +266,7 @@ fn work(directory: &Path, identity: &str, search: impl FnOnce() -> Outcome) -> O
     } else if fork::Quiet::with_waiter().is_err() {
         Err("the test has started threads before it".to_owned())
     } else {
-        PARENT.get_or_init(|| directory.to_owned());
+        *PARENT.lock() = Some(directory.to_owned());
         // Each fork would print what is still in the buffer.
         _ = io::stdout().flush();
         Ok(search())

@@ -7,9 +7,14 @@
 //! | `shares`, `budget` | the runs of each stage; those that are left, and those of one shard |
 //! | `summary`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
+//! | `controls` | the runs that confirm or excuse the failure of a suite |
+//! | `command` | the same search for `anatomy search` |
 //! | `pool`, `process` | those processes, and which of them start from a snapshot |
 
 mod budget;
+#[cfg(feature = "images")]
+pub(crate) mod command;
+mod controls;
 pub(crate) mod isolation;
 mod plan;
 mod pool;
@@ -27,15 +32,13 @@ pub(crate) mod trial;
 use harness_sim::chance;
 
 use self::isolation::Subject;
-use self::replay::Replay;
+use self::replay::{Replay, pin_line};
 use self::stages::{Outcome, Task};
 use self::summary::Search;
 use crate::model::config::Config;
 use crate::model::outcome::Failure;
-use crate::model::schedule::Schedule;
-use crate::runner::settings::{first_seed, shard, test_name, warm_starts};
+use crate::runner::settings::{first_seed, shard, test_name};
 use crate::runner::terminal::{print_uncaptured, print_unmet, print_warnings};
-use crate::search::shared::durations::Durations;
 
 #[track_caller]
 pub(crate) fn search(
@@ -43,26 +46,16 @@ pub(crate) fn search(
     subject: &Subject<'_>,
     replay: &Replay,
 ) -> Result<Search, Failure> {
-    let seed = Some(first_seed(config)).filter(|seed| *seed != config.seed);
-    let task = Task {
-        pinned: replay
-            .requested()
-            .or(config.schedule.clone().map(|pinned| Schedule { seed, ..pinned })),
-        baseline: Schedule { seed, ..Schedule::default() },
-        seed: first_seed(config),
-        budget: config.budget,
-        shard: shard(),
-        warm_starts: warm_starts(),
-        durations: Durations::of(config),
-        keeps_going: config.keeps_going,
-        real_time_limit: config.real_time_limit,
-    };
+    let mut task = Task { shard: shard(), ..Task::new(config, first_seed(config)) };
+    task.pinned = replay.requested().or(task.pinned);
     let Outcome { summary, findings, warnings, output, .. } =
         chance::ignore(|| isolation::search(&task, subject));
     print_warnings(&warnings);
     eprint!("{output}");
-    let mut failures =
-        findings.into_iter().map(|finding| finding.into_failure(config.seed, replay));
+    let mut failures = findings.into_iter().map(|finding| {
+        let (pin, command) = (pin_line(&finding.schedule), replay.command(&finding.schedule));
+        finding.into_failure(config.seed, &pin, &command)
+    });
     let Some(mut failure) = failures.next() else {
         if task.pinned.is_none() {
             let name = test_name().unwrap_or("search".to_owned());

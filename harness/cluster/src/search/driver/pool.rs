@@ -22,7 +22,7 @@ use super::process::Process;
 use super::trial::{Deadline, Run, Trial};
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
-use crate::runner::settings::{WarmStarts, jobs};
+use crate::runner::settings::WarmStarts;
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::origin::{self, Order, Reply};
 
@@ -89,12 +89,12 @@ enum Step {
 
 impl Pool {
     /// The runs leave their results in `directory`.
-    pub fn new(directory: &Path, setting: WarmStarts) -> Self {
+    pub fn new(directory: &Path, setting: WarmStarts, jobs: usize) -> Self {
         let job = |index: usize| {
             let stem = directory.join(index.to_string());
             Job { stem, origin: None, step: None, order: None }
         };
-        let jobs = (0..jobs()).map(job).collect();
+        let jobs = (0..jobs).map(job).collect();
         Pool { jobs, setting, baseline: None, obstacle: None }
     }
 
@@ -127,12 +127,11 @@ impl Pool {
         self.baseline.as_ref().is_some_and(shares)
     }
 
-    /// See [`Executor::run_until`](super::trial::Executor::run_until).
+    /// See [`Executor::execute`](super::trial::Executor::execute).
     pub fn run_until(
         &mut self,
         run: &Run<'_>,
-        schedules: &[Schedule],
-        detail: Detail,
+        orders: &[Order],
         is_last: &dyn Fn(&Trial) -> bool,
         deadline: Deadline,
         announce: &dyn Fn(usize),
@@ -140,14 +139,13 @@ impl Pool {
         let mut trials = Vec::new();
         let mut early = BTreeMap::new();
         let mut started = 0;
-        let mut end = schedules.len();
+        let mut end = orders.len();
         while trials.len() < end {
             while started < end
                 && !deadline.has_passed()
                 && let Some(index) = self.jobs.iter().position(|job| job.step.is_none())
             {
-                let order = Order { schedule: schedules[started].clone(), detail };
-                self.jobs[index].order = Some((started, order));
+                self.jobs[index].order = Some((started, orders[started].clone()));
                 self.start(run, index)?;
                 started += 1;
             }
@@ -178,7 +176,12 @@ impl Pool {
         let busy = self.jobs.iter().enumerate();
         let (indexes, endings): (Vec<_>, Vec<_>) =
             busy.filter_map(|(index, job)| Some((index, job.ending()?))).unzip();
-        Ok(first_readable(&endings, deadline.remaining())?.map(|ready| indexes[ready]))
+        loop {
+            let ready = first_readable(&endings, deadline.next_look())?;
+            if ready.is_some() || deadline.has_passed() {
+                return Ok(ready.map(|ready| indexes[ready]));
+            }
+        }
     }
 
     /// Takes the first step of a job's order, if it has one.
@@ -257,15 +260,15 @@ impl Job {
     }
 
     fn start_cold(&mut self, run: &Run<'_>, warm: Option<Trial>) -> io::Result<()> {
-        if let Some((_, Order { schedule, detail })) = &self.order {
-            let process = Process::start(&self.stem, detail.has_report, || run(schedule, *detail))?;
+        if let Some((_, order)) = &self.order {
+            let process = Process::start(&self.stem, order.detail.has_report, || run(order))?;
             self.step = Some(Step::Cold(process, warm.map(Box::new)));
         }
         Ok(())
     }
 
     fn start_warm(&mut self, run: &Run<'_>, baseline: &Schedule) -> io::Result<()> {
-        let check = Order { schedule: baseline.clone(), detail: Detail::RESULT };
+        let check = Order::new(baseline, Detail::RESULT);
         let (mut origin, step, order) = match (self.origin.take(), &self.order) {
             (Some(origin), _) if origin.orders % CHECK_INTERVAL == 2 => {
                 (origin, Step::Check, &check)
@@ -306,7 +309,7 @@ impl Origin {
         let process = Process::start(&stem.with_file_name(name), false, || {
             #[cfg(feature = "programs")]
             origin::become_origin(_other, list.clone());
-            run(&baseline.schedule, baseline.detail)
+            run(baseline)
         })?;
         Ok(Origin { process, stream, orders: 0, _files: TemporaryFiles(list) })
     }

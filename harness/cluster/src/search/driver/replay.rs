@@ -34,6 +34,10 @@ impl Replay {
     }
 }
 
+pub(super) fn pin_line(schedule: &Schedule) -> String {
+    format!("pin with: .schedule({:?})", schedule.one_line())
+}
+
 /// Returns the schedule for a single run, unless the user has meant it for a certain search.
 #[track_caller]
 pub(crate) fn requested_schedule() -> Option<Schedule> {

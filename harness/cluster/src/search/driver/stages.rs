@@ -15,12 +15,12 @@ use super::plan::{Passed, Plan, combinations, random, timeouts};
 use super::shares::{ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
-use super::trial::{Deadline, Executor, Fingerprint, Symptom, Trial, Verdict};
-use crate::model::config::Detail;
+use super::trial::{Deadline, Executor, Fingerprint, Status, Symptom, Trial, Verdict};
+use crate::model::config::{Config, Detail};
 use crate::model::observed::never_met;
 use crate::model::outcome::{inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
-use crate::runner::settings::{Shard, WarmStarts};
+use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::trace::Trace;
 
@@ -45,6 +45,22 @@ pub(super) struct Task {
 }
 
 impl Task {
+    #[track_caller]
+    pub fn new(config: &Config, first_seed: u64) -> Self {
+        let seed = Some(first_seed).filter(|seed| *seed != config.seed);
+        Task {
+            pinned: config.schedule.clone().map(|pinned| Schedule { seed, ..pinned }),
+            baseline: Schedule { seed, ..Schedule::default() },
+            seed: first_seed,
+            budget: config.budget,
+            shard: None,
+            warm_starts: warm_starts(),
+            durations: Durations::of(config),
+            keeps_going: config.keeps_going,
+            real_time_limit: config.real_time_limit,
+        }
+    }
+
     pub fn first_schedule(&self) -> &Schedule {
         self.pinned.as_ref().unwrap_or(&self.baseline)
     }
@@ -378,7 +394,8 @@ impl Searcher<'_> {
         let run = self.outcome.summary.runs + index + 1;
         let budget =
             self.task.shard.map_or(self.task.budget.to_string(), |_| "this shard".to_owned());
-        (self.executor.show_status)(format!("run {run} of {budget} ({})", schedule.one_line()));
+        let text = format!("run {run} of {budget} ({})", schedule.one_line());
+        (self.executor.show_status)(Status { runs: run - 1, text });
     }
 
     fn is_new_failure(&self, trial: &Trial) -> bool {
@@ -392,10 +409,8 @@ impl Searcher<'_> {
     fn investigate(&mut self, failing: Failing) -> ControlFlow<()> {
         let Searcher { executor, task, .. } = *self;
         let run = self.outcome.summary.runs;
-        (executor.show_status)(format!(
-            "shrinking the failure of run {run} ({})",
-            failing.schedule.one_line()
-        ));
+        let text = format!("shrinking the failure of run {run} ({})", failing.schedule.one_line());
+        (executor.show_status)(Status { runs: run, text });
         let symptom = failing.trial.symptom();
         // With `keep_going`, a failure must not shrink into one that is already known.
         let is_wanted = |trial: &Trial| match task.keeps_going {
@@ -413,14 +428,9 @@ impl Searcher<'_> {
         }
         self.check_repeats(&schedule, &minimal.trial, &again)?;
         self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
-        if let Some(failure) = again.failure().filter(|_| task.keeps_going) {
-            let (message, pin) = (failure.lines().next().unwrap_or_default(), schedule.one_line());
-            (executor.show_finding)(format!(
-                "found in run {run}: {message}\n  pin with: .schedule({pin:?})"
-            ));
-        }
         let end = self.report(kind, &schedule, again.failure().map(str::to_owned), &again);
-        if task.keeps_going { Continue(()) } else { end }
+        let finding = self.outcome.findings.last().filter(|_| end.is_break());
+        if finding.is_none_or(executor.on_finding) { Continue(()) } else { end }
     }
 
     fn check_repeats(

@@ -6,7 +6,6 @@ use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
 
-use super::replay::Replay;
 use crate::model::observed::Tally;
 use crate::model::outcome::Failure;
 use crate::model::schedule::Schedule;
@@ -168,7 +167,12 @@ pub(super) enum Kind {
 }
 
 impl Finding {
-    pub fn into_failure(self, default_seed: u64, replay: &Replay) -> Failure {
+    #[cfg(feature = "images")]
+    pub fn symptom(&self) -> String {
+        super::trial::Symptom::of(&self.message.clone().into()).words
+    }
+
+    pub fn into_failure(self, default_seed: u64, pin: &str, replay: &str) -> Failure {
         let Finding { kind, schedule, mut message, timeline } = self;
         // The timeline starts with the values of the inputs.
         let items =
@@ -198,13 +202,11 @@ impl Finding {
             }
         }
         let pin = match kind {
-            Kind::Found { .. } | Kind::NotShrunk { .. } => {
-                format!("pin with: .schedule({:?})\n", schedule.one_line())
-            }
+            Kind::Found { .. } | Kind::NotShrunk { .. } => format!("{pin}\n"),
             _ => String::new(),
         };
         sections.extend(Some(timeline).filter(|text| !text.is_empty()));
-        sections.push(format!("{pin}replay with: {}", replay.command(&schedule)));
+        sections.push(format!("{pin}replay with: {replay}"));
         let seed = schedule.seed.unwrap_or(default_seed);
         Failure {
             seed,
@@ -224,7 +226,7 @@ fn schedule_is_not_called_minimal_if_time_ran_out() {
         message: "lost".to_owned(),
         timeline: String::new(),
     };
-    let report = finding.into_failure(0, &Replay::new()).to_string();
+    let report = finding.into_failure(0, "pin with", "").to_string();
     assert!(report.contains("stopped the shrinking") && report.contains("pin with"), "{report}");
     assert!(!report.contains("minimal schedule"), "{report}");
 }

@@ -14,6 +14,7 @@ use crate::model::observed::Drawn;
 use crate::model::schedule::{Call, Moment, Schedule};
 use crate::runner::settings::{Shard, WarmStarts};
 use crate::search::shared::durations::Durations;
+use crate::search::shared::origin::Order;
 use crate::search::shared::points::{Content, Point, Ranker};
 use crate::search::shared::trace::{Start, Trace};
 
@@ -69,12 +70,18 @@ fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<
         real_time_limit: None,
     };
     let tried = Lock::new(BTreeSet::new());
-    let run = &|schedule: &Schedule, _| {
+    let run = &|Order { schedule, .. }: &Order| {
         let is_single = schedule.faults.len() == 1 && schedule.seed.is_none();
         tried.lock().extend(is_single.then(|| schedule.one_line()));
         run(schedule, test.0, test.1)
     };
-    let executor = Executor { run, pool: None, show_status: &drop, show_finding: &drop };
+    let executor = Executor {
+        run,
+        pool: None,
+        show_status: &drop,
+        on_finding: &|_| false,
+        recovery: Lock::default(),
+    };
     let outcome = search(&task, &executor);
     assert!(outcome.findings.is_empty());
     (tried.lock().clone(), outcome.summary.runs)

@@ -2,39 +2,71 @@
 
 use std::collections::BTreeSet;
 use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use harness_env::Lock;
 use serde::{Deserialize, Serialize};
 
+use super::controls::Controls;
 use super::pool::{Obstacle, Pool};
+use super::summary::Finding;
 use crate::model::config::Detail;
 use crate::model::outcome::{Reason, different_notes};
 use crate::model::schedule::Schedule;
+use crate::model::suite::{Guidance, Recovery, Role};
 use crate::runner::stall::INCONCLUSIVE;
 use crate::runner::threads::run_until_failure;
+use crate::search::shared::origin::Order;
 use crate::search::shared::trace::{Allowance, Execution, Trace};
 use crate::state::journal;
 
-pub(crate) type Run<'a> = dyn Fn(&Schedule, Detail) -> Trial + Sync + 'a;
+pub(crate) type Run<'a> = dyn Fn(&Order) -> Trial + Sync + 'a;
 
-/// The end of `real_time_limit`, if there is one.
+/// How often a wait for a run looks at [`INTERRUPTED`].
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// It ends every search of this process, as its `real_time_limit` would.
+pub static INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
 #[derive(Clone, Copy, Default)]
-pub(super) struct Deadline(Option<Instant>);
+pub(super) enum Deadline {
+    /// The runs that confirm a failure are never stopped.
+    #[default]
+    Never,
+    /// An interruption, or the end of `real_time_limit` if there is one.
+    Stoppable(Option<Instant>),
+}
 
 #[expect(clippy::disallowed_methods, reason = "the user has asked for a limit in real time")]
 impl Deadline {
     pub fn after(limit: Option<Duration>) -> Self {
-        Deadline(limit.and_then(|limit| Instant::now().checked_add(limit)))
+        Deadline::Stoppable(limit.and_then(|limit| Instant::now().checked_add(limit)))
     }
 
-    pub fn remaining(self) -> Option<Duration> {
-        Some(self.0?.saturating_duration_since(Instant::now()))
+    /// Returns how long to wait before it can have passed.
+    pub fn next_look(self) -> Option<Duration> {
+        let Deadline::Stoppable(end) = self else { return None };
+        let left = end.map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
+        Some(if INTERRUPTED.load(Ordering::Relaxed) {
+            Duration::ZERO
+        } else {
+            left.min(LOOK_INTERVAL)
+        })
     }
 
     pub fn has_passed(self) -> bool {
-        self.remaining().is_some_and(|time| time.is_zero())
+        self.next_look().is_some_and(|time| time.is_zero())
     }
+}
+
+/// The progress of a search.
+#[derive(Clone, Debug, Default)]
+pub struct Status {
+    /// The number of finished runs.
+    pub runs: usize,
+    /// What it does now.
+    pub text: String,
 }
 
 /// How a run has ended.
@@ -55,7 +87,7 @@ pub(crate) enum Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Symptom {
     /// The first words of its message, without what varies between runs.
-    words: String,
+    pub words: String,
     location: Option<String>,
 }
 
@@ -173,10 +205,11 @@ pub(super) struct Executor<'a> {
     pub run: &'a Run<'a>,
     /// Without it, runs are threads.
     pub pool: Option<Lock<Pool>>,
-    /// Takes a line about the progress of the search.
-    pub show_status: &'a (dyn Fn(String) + Sync),
-    /// Prints a finding at once, because a CI job can be stopped before the search ends.
-    pub show_finding: &'a (dyn Fn(String) + Sync),
+    pub show_status: &'a (dyn Fn(Status) + Sync),
+    /// Takes a finding at once, because a CI job can be stopped before the search ends. Returns whether that goes on.
+    pub on_finding: &'a (dyn Fn(&Finding) -> bool + Sync),
+    /// How a suite has run again in the baseline.
+    pub recovery: Lock<Recovery>,
 }
 
 impl Executor<'_> {
@@ -191,6 +224,8 @@ impl Executor<'_> {
 
     /// See [`Pool::set_baseline`].
     pub fn set_baseline(&self, schedule: &Schedule, cold: &Trial) {
+        *self.recovery.lock() =
+            cold.trace.observed.suite.as_ref().map_or_default(|run| run.recovery);
         if let Some(pool) = &self.pool {
             pool.lock().set_baseline(schedule, cold);
         }
@@ -223,27 +258,65 @@ impl Executor<'_> {
         deadline: Deadline,
         announce: &(dyn Fn(usize) + Sync),
     ) -> Vec<Trial> {
+        let order = |schedule: &Schedule| {
+            let role = if detail.has_report || schedule.faults.is_empty() {
+                Role::Alone
+            } else {
+                Role::Probe
+            };
+            Order {
+                guidance: Guidance { role, recovery: *self.recovery.lock() },
+                ..Order::new(schedule, detail)
+            }
+        };
+        let (orders, mut trials) = (Vec::from_iter(schedules.iter().map(order)), Vec::new());
+        loop {
+            let (done, is_end) =
+                (trials.len(), |trial: &Trial| trial.has_alarm() || is_last(trial));
+            trials.extend(
+                self.execute(&orders[done..], &is_end, deadline, &|index| announce(done + index)),
+            );
+            let is_new = trials.len() > done;
+            let Some(suspect) = trials.pop_if(|trial| is_new && trial.has_alarm()) else {
+                return trials;
+            };
+            let controls = Controls { executor: self, order: &orders[trials.len()], deadline };
+            let Some(judged) = controls.judge(suspect) else { return trials };
+            if is_last(trials.push_mut(judged)) {
+                return trials;
+            }
+        }
+    }
+
+    /// The same without the [controls](Controls) of a suite.
+    pub fn execute(
+        &self,
+        orders: &[Order],
+        is_last: &(dyn Fn(&Trial) -> bool + Sync),
+        deadline: Deadline,
+        announce: &(dyn Fn(usize) + Sync),
+    ) -> Vec<Trial> {
         if let Some(pool) = &self.pool {
-            let trials =
-                pool.lock().run_until(self.run, schedules, detail, is_last, deadline, announce);
+            let trials = pool.lock().run_until(self.run, orders, is_last, deadline, announce);
             return trials.expect("cannot execute a run");
         }
         // Nothing can end a thread.
-        let waiting = schedules.iter().enumerate().take_while(|_| !deadline.has_passed());
-        let run = |(index, schedule)| {
+        let waiting = orders.iter().enumerate().take_while(|_| !deadline.has_passed());
+        let run = |(index, order)| {
             announce(index);
-            (self.run)(schedule, detail)
+            (self.run)(order)
         };
         run_until_failure(waiting, run, is_last)
     }
 }
 
 impl Symptom {
-    fn of(Reason { message, location }: &Reason) -> Self {
+    pub fn of(Reason { message, location }: &Reason) -> Self {
         let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
         let is_value =
             |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
-        let words = sentence.split_whitespace().filter(|word| !is_value(word)).collect();
+        let words =
+            Vec::from_iter(sentence.split_whitespace().filter(|word| !is_value(word))).join(" ");
         Symptom { words, location: location.clone() }
     }
 }

@@ -7,9 +7,10 @@ use super::windows::WindowId;
 use crate::faults::active::Undo;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Fault, Moment};
-use crate::search::shared::pins::{Anchor, Heard, Words, matches_file};
+use crate::search::shared::pins::{Anchor, Heard, Words};
 use crate::search::shared::trace::Start;
 use crate::state::report::{EntryId, report};
+use harness_env::pattern::matches_pattern;
 
 /// It waits for its moment, starts at most once, and then ends.
 pub(super) struct Scheduled {
@@ -51,7 +52,7 @@ impl Scheduled {
         }
         let Some(message) = observed.message() else {
             let (mut files, file) = (self.files.borrow_mut(), observed.file.as_deref());
-            let is_named = |pattern| file.is_some_and(|file| matches_file(pattern, file));
+            let is_named = |pattern| file.is_some_and(|file| matches_pattern(pattern, file));
             let is_counted =
                 files.len() < *nth as usize && self.fault.file.as_deref().is_none_or(is_named);
             if is_counted {

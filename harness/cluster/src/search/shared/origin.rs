@@ -11,12 +11,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
+use crate::model::suite::Guidance;
 
 /// A run that the driver asks for.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Order {
     pub schedule: Schedule,
     pub detail: Detail,
+    pub guidance: Guidance,
+}
+
+impl Order {
+    pub fn new(schedule: &Schedule, detail: Detail) -> Self {
+        Order { schedule: schedule.clone(), detail, guidance: Guidance::default() }
+    }
 }
 
 /// The error says why the run cannot be copied, and ends the origin.

@@ -3,6 +3,7 @@
 //! "After its 3rd read" points at another request once the test sends one more. "After its 1st read
 //! containing POST charge" does not.
 
+use harness_env::pattern::matches_pattern;
 use serde::{Deserialize, Serialize};
 
 use crate::model::message::{Decoded, contains, head, hide_bytes, stable_words};
@@ -25,7 +26,7 @@ impl Anchor {
             (Anchor::File { name, earlier }, _) => {
                 let other = if let Some(Anchor::File { name, .. }) = other { name } else { name };
                 let pattern = fault.file.insert(common_pattern(name, other));
-                earlier.iter().filter(|name| matches_file(pattern, name)).count()
+                earlier.iter().filter(|name| matches_pattern(pattern, name)).count()
             }
         };
         if let Moment::Call(nth, _) = &mut fault.moment {
@@ -50,14 +51,6 @@ fn common_pattern(name: &str, other: &str) -> String {
         pattern += if separator.chars().all(fits_file_name) { separator } else { "*" };
     }
     pattern
-}
-
-pub(crate) fn matches_file(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
-    let after = |name, piece| str::split_once(name, piece).map(|(_, rest)| rest);
-    inner.and_then(|inner| middle.split('*').try_fold(inner, after)).is_some()
 }
 
 /// The part of a message in which a pin looks for its words.
@@ -132,7 +125,10 @@ fn pattern_keeps_what_two_seeds_agree_on() {
         ("base/5/1259", "state", "base/5/1259"),
     ] {
         assert_eq!(common_pattern(name, other), pattern);
-        assert!(matches_file(pattern, name) && !matches_file(pattern, "audit.log"), "{pattern}");
+        assert!(
+            matches_pattern(pattern, name) && !matches_pattern(pattern, "audit.log"),
+            "{pattern}"
+        );
     }
-    assert!(!matches_file("state", "state.new") && !matches_file("ab*ba", "aba"));
+    assert!(!matches_pattern("state", "state.new") && !matches_pattern("ab*ba", "aba"));
 }

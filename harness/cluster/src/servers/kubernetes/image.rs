@@ -1,6 +1,7 @@
 //! Lets a function stand for an image in the user's manifests.
 
-use mini_apiserver::kubelet::{matches_pattern, repository};
+use harness_env::pattern::matches_pattern;
+use mini_apiserver::kubelet::repository;
 
 use super::cluster::{Exec, Function, Kubernetes, kubernetes};
 use super::proxy;

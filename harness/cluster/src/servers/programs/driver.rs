@@ -17,6 +17,7 @@ use tokio::task::yield_now;
 use super::Program;
 use super::drives::{Drive, programs};
 use super::exec::{Request, Sender};
+use super::gateway::Gateway;
 use super::policy::Policy;
 use super::start::Start;
 use crate::hosts::services::services;
@@ -44,6 +45,8 @@ pub(super) enum Purpose<'a> {
     Exec,
     Command,
     Output,
+    /// A command behind this gateway. It is not under test, so its crash is only a failure.
+    Suite(&'a Gateway),
 }
 
 /// Returns the output, if that is the purpose.
@@ -137,7 +140,7 @@ impl Execution<'_> {
         }
         let stop = env.terminated();
         // It is declared before the child, so it is dropped after the real processes are gone.
-        let registration = self.wait_for_killed_programs().await;
+        let _registration = self.wait_for_killed_programs().await;
         let env = &driver_env(env, &format!("program at {:?}", world().now()));
 
         let code = Code::find(program)?;
@@ -163,15 +166,15 @@ impl Execution<'_> {
         let mut supervisor = Supervisor::start(world(), launch).map_err(io::Error::other)?;
 
         let neighbours = if unit.pod.is_some() { Neighbours::Pod } else { Neighbours::Host };
-        let interface = programs().network().attach_among(env, neighbours);
+        let interface = Rc::new(programs().network().attach_among(env, neighbours));
         supervisor.child.join(&interface);
         if let Purpose::Host(_) = purpose {
-            programs().servers.borrow_mut().insert(unit.host.clone(), Rc::downgrade(&registration));
+            programs().servers.borrow_mut().insert(unit.host.clone(), Rc::downgrade(&interface));
         }
         let container =
             matches!(purpose, Purpose::Pod | Purpose::Host(_)).then(|| supervisor.container());
         let stop = (program.stop_signal.unwrap_or(code.stop_signal()), stop);
-        let policy = Policy::new(unit, program, purpose, interface.clone(), stop);
+        let policy = Policy::new(unit, program, purpose, Interface::clone(&interface), stop);
         tokio::select! {
             biased;
             result = async { Running { supervisor, policy }.finish(env).await } => result,
@@ -209,6 +212,9 @@ impl Execution<'_> {
         launch.busy_limit(config().cpu_limit).long_output();
         if matches!(purpose, Purpose::Output | Purpose::Exec) {
             launch.keep_output();
+        }
+        if let Purpose::Suite(_) = purpose {
+            launch.ignore_clock_jumps();
         }
         Ok((launch, path))
     }

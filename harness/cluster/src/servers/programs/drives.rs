@@ -15,10 +15,11 @@ use harness_programs::{Machine, new_store};
 use harness_sim::Process;
 use harness_sim::posix::unsimulated;
 use harness_sim::program_driver::outside;
-use harness_vtime::{Damage as DiskDamage, Disk, Network, Store, export_files};
+use harness_vtime::{Damage as DiskDamage, Disk, Interface, Network, Store, export_files};
 use tokio::sync::watch;
 
 use super::exec::Requests;
+use super::gateway::Gateway;
 use super::names::Names;
 use super::program::Program;
 use super::start::Start;
@@ -45,9 +46,12 @@ pub(crate) struct Programs {
     pub(super) awaited: RefCell<Vec<watch::Receiver<Start>>>,
     pub(super) requests: Requests,
     /// The hosts that have a program.
-    pub(super) hosts: RefCell<BTreeSet<String>>,
+    pub(crate) hosts: RefCell<BTreeMap<String, Program>>,
     /// Those whose program is running.
-    pub(super) servers: RefCell<BTreeMap<String, Weak<Process>>>,
+    pub(super) servers: RefCell<BTreeMap<String, Weak<Interface>>>,
+    /// By their host.
+    pub(crate) gateways: RefCell<BTreeMap<String, Rc<Gateway>>>,
+    pub(crate) is_suite_running: Cell<bool>,
 }
 
 pub(crate) fn programs() -> Rc<Programs> {
@@ -133,7 +137,7 @@ impl Programs {
     }
 
     /// Makes all changes to the disks of a host durable, or to those of all hosts.
-    pub(super) fn flush(&self, host: Option<&str>) {
+    pub(crate) fn flush(&self, host: Option<&str>) {
         let drives = self.drives.borrow();
         let own =
             drives.values().filter(|drive| host.is_none_or(|host| *drive.host.borrow() == host));

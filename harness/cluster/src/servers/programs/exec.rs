@@ -45,7 +45,6 @@ pub(super) async fn check(host: &str, words: Vec<String>) -> Result<(), String> 
     send(host, words, Sender::HealthCheck).await.map(drop)
 }
 
-#[cfg(feature = "images")]
 pub(super) fn is_running(host: &str) -> bool {
     process_of(host).is_some()
 }
@@ -58,7 +57,7 @@ fn process_of(host: &str) -> Option<Process> {
 }
 
 async fn send(host: &str, words: Vec<String>, sender: Sender) -> Result<String, String> {
-    if !programs().hosts.borrow().contains(host) {
+    if !programs().hosts.borrow().contains_key(host) {
         return Err(format!("{host} is not the host of a `sim.program`"));
     }
     let process =

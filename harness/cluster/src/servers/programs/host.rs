@@ -32,14 +32,15 @@ impl IntoFuture for Starting {
 
 #[track_caller]
 pub(crate) fn start(name: &str, zone: &str, program: Program) -> Starting {
-    let (start, starting) = watch::channel(Start::new(name, program.port));
+    let (start, starting) = watch::channel(Start::new(name, &program));
+    let own = program.clone();
     let main = erase(async move |env| {
         let result = driver::run(&program, &env, Purpose::Host(&start)).await.map(drop);
         start.send_modify(|start| start.end(result.as_ref().err().map(|error| error.message())));
         result
     });
     start_host(name, zone, main);
-    programs().hosts.borrow_mut().insert(name.to_owned());
+    programs().hosts.borrow_mut().insert(name.to_owned(), own);
     Starting(starting)
 }
 

@@ -90,6 +90,16 @@ impl Program {
         self.mount(path.into(), Source::Own)
     }
 
+    /// Gives it a private copy of each volume that it would share.
+    pub(super) fn without_shared_volumes(mut self) -> Self {
+        for Mount { source, .. } in self.contained.iter_mut().flat_map(|it| &mut it.mounts) {
+            if let Source::Named(_, directory) = source {
+                *source = directory.take().map_or(Source::Own, Source::Machine);
+            }
+        }
+        self
+    }
+
     #[track_caller]
     pub(super) fn mount(mut self, path: PathBuf, source: Source) -> Self {
         self.contained().mounts.push(Mount { path, source, is_read_only: false });
@@ -106,8 +116,13 @@ impl Program {
 
 impl Contained {
     pub fn load(&self) -> Result<Arc<Image>, String> {
-        let Contained { image, images, is_named, remedy, .. } = self.clone();
-        outside(move || Image::load((&image, is_named), images.as_deref(), remedy.as_deref()))
+        let own = self.clone();
+        outside(move || own.load_here())
+    }
+
+    /// The same outside a run.
+    pub fn load_here(&self) -> Result<Arc<Image>, String> {
+        Image::load((&self.image, self.is_named), self.images.as_deref(), self.remedy.as_deref())
     }
 
     /// Returns the file system of a host's container. `machine` is the host's, and gets the disks of its volumes.

@@ -18,6 +18,7 @@ pub(crate) mod drives;
 pub(crate) mod exec;
 #[expect(unsafe_code, reason = "calls a function by its address")]
 mod function;
+pub(crate) mod gateway;
 pub(crate) mod host;
 #[cfg(feature = "images")]
 mod image;
@@ -30,6 +31,7 @@ mod postgres;
 mod postgres_setup;
 mod program;
 mod redis;
+pub(crate) mod stack;
 mod start;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

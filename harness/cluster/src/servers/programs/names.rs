@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use harness_sim::posix::Lookup;
 use harness_vtime::{Directory, Record};
 
+use super::drives::programs;
 use crate::hosts::names::names;
 use crate::hosts::services::services;
 use crate::hosts::units::units;
@@ -40,7 +41,10 @@ impl Directory for Names {
     }
 
     fn route(&self, from: Ipv4Addr, to: SocketAddr) -> Option<SocketAddr> {
-        state::is_active().then(services)?.route(from.into(), to, false, None)
+        let service = state::is_active().then(services)?.route(from.into(), to, false, None);
+        let gateway =
+            units().caller().and_then(|unit| programs().gateways.borrow().get(&unit.host).cloned());
+        gateway.and_then(|it| it.route(service.unwrap_or(to))).or(service)
     }
 
     fn route_datagram(

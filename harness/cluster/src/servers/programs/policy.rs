@@ -2,18 +2,20 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::Fuse;
 use harness_env::host::BoxFuture;
 use harness_programs::{Cause, Crash, Ending, Owner, ansi};
-use harness_vtime::{Child, Exit, Incident, Interface, Rest};
+use harness_vtime::{Child, Clock, Exit, Incident, Interface, Rest};
 use send_wrapper::SendWrapper;
 
 use super::Program;
 use super::assertions::program_assertions;
 use super::driver::Purpose;
 use super::drives::programs;
+use super::gateway::pace::Pace;
 use crate::hosts::disk_errors::DiskErrors;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
@@ -28,7 +30,8 @@ pub(super) struct Policy<'a> {
     unit: SendWrapper<Rc<Unit>>,
     disk_errors: DiskErrors,
     program: &'a Program,
-    purpose: Purpose<'a>,
+    purpose: SendWrapper<Purpose<'a>>,
+    pace: Option<Pace>,
     interface: Interface,
     stop_signal: i32,
     stop: Fuse<BoxFuture<'static, ()>>,
@@ -49,7 +52,8 @@ impl<'a> Policy<'a> {
             disk_errors: DiskErrors::from_now(unit),
             unit: SendWrapper::new(unit.clone()),
             program,
-            purpose,
+            purpose: SendWrapper::new(purpose),
+            pace: if let Purpose::Suite(gateway) = purpose { Pace::of(gateway) } else { None },
             interface,
             stop_signal,
             stop: stop.boxed().fuse(),
@@ -62,6 +66,13 @@ impl<'a> Policy<'a> {
     pub fn conclude(&mut self, ending: Ending) -> Result<Vec<u8>> {
         let Ending { exit, is_asked, has_orphans, .. } = ending;
         let name = &self.program.command.name;
+        if self.is_suite() {
+            return if ending.is_success() {
+                Ok(Vec::new())
+            } else {
+                Err(ending.describe_failed_tests(name).into())
+            };
+        }
         let error = format!("{name} has ended with {exit}{}", ending.log.after_printing());
         // Neither `restart_on_error`, a request to stop nor a caller that retries excuses a crash.
         if let Some(crash) = self.find_crash(ending) {
@@ -81,14 +92,18 @@ impl<'a> Policy<'a> {
                 self.owner
             ));
         }
-        let was_serving = matches!(self.purpose, Purpose::Host(start) if start.borrow().is_ready);
+        let was_serving = matches!(*self.purpose, Purpose::Host(start) if start.borrow().is_ready);
         let must_go_on = self.program.runs_forever || was_serving && self.disk_errors.are_recent();
         // A command is asked to end only by the end of its container.
-        let is_asked = is_asked && !matches!(self.purpose, Purpose::Exec);
+        let is_asked = is_asked && !matches!(*self.purpose, Purpose::Exec);
         if is_asked || (exit == Exit::Status(0) && !must_go_on) {
             return Ok(std::mem::take(&mut self.output));
         }
         Err(error.into())
+    }
+
+    fn is_suite(&self) -> bool {
+        matches!(*self.purpose, Purpose::Suite(_))
     }
 
     fn find_crash(&self, Ending { exit, crash, panic, log, .. }: Ending) -> Option<Crash> {
@@ -120,7 +135,7 @@ impl<'a> Policy<'a> {
             .get(&self.unit.host)
             .is_some_and(|it| it.strong_count() > 0);
         if has_server
-            && matches!(self.purpose, Purpose::Command | Purpose::Output)
+            && matches!(*self.purpose, Purpose::Command | Purpose::Output)
             && !self.is_stopping
         {
             fail_as_inconclusive(&format!(
@@ -146,7 +161,10 @@ impl<'a> Policy<'a> {
 impl Owner for Policy<'_> {
     fn line(&mut self, line: &str) {
         let line = ansi::strip(line);
-        if !matches!(self.purpose, Purpose::Probe) && !line.trim().is_empty() {
+        if let Purpose::Host(start) = *self.purpose {
+            start.send_if_modified(|start| start.read(&line));
+        }
+        if !matches!(*self.purpose, Purpose::Probe) && !line.trim().is_empty() {
             tracing::info!(target: "program", "{line}");
         }
     }
@@ -166,7 +184,7 @@ impl Owner for Policy<'_> {
     }
 
     fn worker_crash(&mut self, crash: Crash) {
-        if units().allows_worker_crashes(&self.unit) {
+        if self.is_suite() || units().allows_worker_crashes(&self.unit) {
             report().detail(crash.cause.describe(&self.owner));
         } else {
             self.report(&crash);
@@ -191,12 +209,12 @@ impl Owner for Policy<'_> {
 
     /// It may if it would start again.
     fn tolerates_exit(&self) -> bool {
-        let is_supervised = matches!(self.purpose, Purpose::Host(_) | Purpose::Pod);
+        let is_supervised = matches!(*self.purpose, Purpose::Host(_) | Purpose::Pod);
         units().restarts_on_error(&self.unit) || (is_supervised && self.disk_errors.are_recent())
     }
 
     async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
-        if let Purpose::Host(start) = self.purpose
+        if let Purpose::Host(start) = *self.purpose
             && (!start.borrow().is_ready || self.program.is_image())
         {
             let listening = self.interface.listening();
@@ -213,7 +231,18 @@ impl Owner for Policy<'_> {
         false
     }
 
+    fn clock(&mut self, clock: Clock) -> Clock {
+        self.pace.as_mut().map_or(clock, |pace| pace.read(clock))
+    }
+
+    fn time_for(&self, wait: Duration) -> Duration {
+        self.pace.as_ref().map_or(wait, |pace| pace.time_for(wait))
+    }
+
     async fn input(&mut self, child: &mut Child) {
+        if let Some(pace) = &mut self.pace {
+            return pace.changed().await;
+        }
         (&mut self.stop).await;
         self.is_stopping = true;
         // The first process of a real container also ignores a signal that it does not handle.

@@ -25,6 +25,10 @@ pub struct Program {
     pub(super) content: Content,
     /// The port that makes it ready.
     pub(super) port: Option<u16>,
+    /// The text that does so instead.
+    pub(super) ready_line: Option<String>,
+    /// The host whose ports a suite also finds on `localhost`.
+    pub(super) neighbour: Option<String>,
     /// Without one, it is the image's or `SIGTERM`.
     pub(super) stop_signal: Option<i32>,
     #[cfg(feature = "images")]
@@ -50,6 +54,8 @@ impl Program {
             command: Spec::new([program.as_ref()]),
             content: Content::default(),
             port: None,
+            ready_line: None,
+            neighbour: None,
             stop_signal: None,
             #[cfg(feature = "images")]
             contained: None,
@@ -92,6 +98,11 @@ impl Program {
     /// other hosts can reach.
     pub fn port(self, port: u16) -> Self {
         Program { port: Some(port), ..self }
+    }
+
+    /// Makes [`Starting`](crate::Starting) wait for a line of output with this text, for a worker that has no port.
+    pub fn ready_line(self, text: &str) -> Self {
+        Program { ready_line: Some(text.to_owned()), ..self }
     }
 
     /// Puts a file on the disk, before any command of [`prepare`](Self::prepare) runs. It is
@@ -159,7 +170,9 @@ impl Program {
         false
     }
 
-    pub(super) fn named(mut self, name: &str) -> Self {
+    /// Sets what messages call it.
+    #[doc(hidden)]
+    pub fn named(mut self, name: &str) -> Self {
         self.command.name = name.to_owned();
         self
     }

@@ -2,11 +2,15 @@
 
 use std::net::SocketAddr;
 
+use super::Program;
+
 /// The progress of a host's first start.
 #[derive(Debug)]
 pub(super) struct Start {
     host: String,
     port: Option<u16>,
+    /// If set, only a line with this text makes it ready.
+    line: Option<String>,
     listening: Vec<SocketAddr>,
     waits_for_disk: bool,
     pub is_ready: bool,
@@ -18,10 +22,11 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub fn new(host: &str, port: Option<u16>) -> Self {
+    pub fn new(host: &str, program: &Program) -> Self {
         Start {
             host: host.to_owned(),
-            port,
+            port: program.port,
+            line: program.ready_line.clone(),
             listening: Vec::new(),
             waits_for_disk: false,
             is_ready: false,
@@ -37,8 +42,28 @@ impl Start {
             Some(port) => address.port() == port,
             None => !address.ip().is_loopback(),
         };
-        self.is_ready |= !waits_for_disk && listening.iter().any(is_awaited);
+        self.is_ready |= self.line.is_none() && !waits_for_disk && listening.iter().any(is_awaited);
         (self.listening, self.waits_for_disk) = (listening, waits_for_disk);
+    }
+
+    /// Returns whether this line has made it ready.
+    pub fn read(&mut self, line: &str) -> bool {
+        let is_awaited = !self.is_ready && self.line.as_ref().is_some_and(|it| line.contains(it));
+        self.is_ready |= is_awaited;
+        is_awaited
+    }
+
+    /// Returns an address if it listens only where other hosts cannot reach it.
+    pub fn private_address(&self) -> Option<SocketAddr> {
+        self.listening
+            .first()
+            .copied()
+            .filter(|_| self.listening.iter().all(|it| it.ip().is_loopback()))
+    }
+
+    /// Returns a further line for a message.
+    pub fn describe_last_error(&self) -> String {
+        self.last_error.as_ref().map_or_default(|error| format!("\n{error}"))
     }
 
     pub fn end(&mut self, error: Option<&str>) {
@@ -50,7 +75,6 @@ impl Start {
     }
 
     /// Returns whether it has finished its start, and other hosts can reach one of the wanted ports.
-    #[cfg(feature = "images")]
     pub fn is_listening(&self, is_wanted: impl Fn(u16) -> bool) -> bool {
         !self.waits_for_disk
             && self.listening.iter().any(|it| !it.ip().is_loopback() && is_wanted(it.port()))
@@ -58,8 +82,8 @@ impl Start {
 
     pub fn describe(&self) -> String {
         let addresses = Vec::from_iter(self.listening.iter().map(SocketAddr::to_string)).join(", ");
-        let is_private = self.listening.iter().all(|address| address.ip().is_loopback());
         let problem = match self.port {
+            _ if let Some(line) = &self.line => format!("it has not printed {line:?}"),
             _ if self.listening.is_empty() => {
                 "it listens on no TCP port, and has not exited. If it is meant to do neither, do not await `sim.program`"
                     .to_owned()
@@ -67,7 +91,7 @@ impl Start {
             Some(port) if self.listening.iter().all(|address| address.port() != port) => {
                 format!("it listens on {addresses}, but not on port {port}")
             }
-            None if is_private => {
+            None if self.private_address().is_some() => {
                 format!(
                     "it listens only on {addresses}, which other hosts cannot reach. Make it listen on 0.0.0.0"
                 )

@@ -199,7 +199,7 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
     let read = || {
         let text = apimachinery::manifest::decode(content.to_vec())?;
         let entries = accepted_file::parse(&text)?;
-        for (index, entry) in entries.iter().enumerate() {
+        for (index, entry) in entries.iter().enumerate().filter(|(_, entry)| !entry.is_of_search) {
             let located =
                 |error: String| format!("finding {}: {error}", count_findings(&entries[..=index]));
             for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
@@ -218,21 +218,42 @@ fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
     read().map_err(|error: String| format!("{}: {error}", path.display()))
 }
 
+fn read(path: &Path) -> Result<Vec<Accepted>, String> {
+    let read = File::open(path).and_then(|mut file| {
+        // Some network file systems have no locks.
+        let (_, mut content) = (file.lock_shared(), Vec::new());
+        file.read_to_end(&mut content).map(|_| content)
+    });
+    match read {
+        Ok(content) => parse(path, &content),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+    }
+}
+
+/// Returns the entries for `anatomy search` in a file, which need not exist.
+///
+/// # Errors
+/// The file cannot be read, or has a mistake.
+pub fn accepted_for_search(path: &Path) -> Result<Vec<Accepted>, String> {
+    Ok(read(path)?.into_iter().filter(|entry| entry.is_of_search).collect())
+}
+
+/// Adds such entries.
+///
+/// # Errors
+/// The file cannot be read or written, or has a mistake.
+pub fn accept_for_search(path: &Path, entries: Vec<Accepted>) -> Result<(), String> {
+    update(path, entries.into_iter().map(|entry| Accepted { is_of_search: true, ..entry }), &[])
+}
+
 impl AcceptedFindings {
     /// Reads the file of a test, which need not exist.
     pub fn read(settings: &Settings) -> Result<Self, String> {
         let path = settings.accepted_file.clone();
         let test = settings.name.split_whitespace().collect::<Vec<_>>().join(" ");
-        let read = std::fs::File::open(&path).and_then(|mut file| {
-            // Some network file systems have no locks.
-            let (_, mut content) = (file.lock_shared(), Vec::new());
-            file.read_to_end(&mut content).map(|_| content)
-        });
-        let mut entries = match read {
-            Ok(content) => parse(&path, &content)?,
-            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
-        };
+        let mut entries = read(&path)?;
+        entries.retain(|entry| !entry.is_of_search);
         let count = count_findings(&entries);
         entries.retain(|entry| entry.test.as_ref().is_none_or(|it| *it == test));
         Ok(AcceptedFindings { path, test, others: count - count_findings(&entries), entries })
@@ -314,7 +335,7 @@ impl AcceptedFindings {
             }));
             let mut added = causes::group(groups.into_iter().flatten().collect());
             if (!added.is_empty() || !removed.is_empty())
-                && let Err(why) = self.update(entries.into_iter(), &removed)
+                && let Err(why) = update(&self.path, entries.into_iter(), &removed)
             {
                 added.iter_mut().for_each(|it| it.0.reason = None);
                 new.extend(added.into_iter().chain([Failure::of_host(why)]));
@@ -355,6 +376,7 @@ impl AcceptedFindings {
 
     fn entry(&self, failure: &Failure, good: &RunResult) -> Accepted {
         Accepted {
+            is_of_search: false,
             test: Some(self.test.clone()),
             reason: failure.0.reason.clone().unwrap_or_default(),
             differences: failure.differences().iter().map(|it| literal(it)).collect(),
@@ -363,31 +385,31 @@ impl AcceptedFindings {
             finding: None,
         }
     }
+}
 
-    /// Adds and removes entries. Tests and shards of one project run at the same time, so the file is locked and read
-    /// again.
-    fn update(
-        &self,
-        added: impl Iterator<Item = Accepted>,
-        removed: &[&Accepted],
-    ) -> Result<(), String> {
-        let failed = |error| format!("cannot write {}: {error}", self.path.display());
-        let (mut file, mut content) = (lock(&self.path).map_err(failed)?, Vec::new());
-        file.read_to_end(&mut content).map_err(failed)?;
-        let mut entries = parse(&self.path, &content)?;
-        entries.retain(|entry| !removed.contains(&entry));
-        for new in added {
-            let covers = |it: &Accepted| {
-                (&it.test, &it.differences) == (&new.test, &new.differences)
-                    && it.faults.is_superset(&new.faults)
-            };
-            if !entries.iter().any(covers) {
-                entries.push(new);
-            }
+/// Adds and removes entries. Tests and shards of one project run at the same time, so the file is locked and read
+/// again.
+fn update(
+    path: &Path,
+    added: impl Iterator<Item = Accepted>,
+    removed: &[&Accepted],
+) -> Result<(), String> {
+    let failed = |error| format!("cannot write {}: {error}", path.display());
+    let (mut file, mut content) = (lock(path).map_err(failed)?, Vec::new());
+    file.read_to_end(&mut content).map_err(failed)?;
+    let mut entries = parse(path, &content)?;
+    entries.retain(|entry| !removed.contains(&entry));
+    for new in added {
+        let covers = |it: &Accepted| {
+            (&it.test, &it.differences) == (&new.test, &new.differences)
+                && it.faults.is_superset(&new.faults)
+        };
+        if !entries.iter().any(covers) {
+            entries.push(new);
         }
-        entries.sort_by(|one, two| one.test.cmp(&two.test));
-        harness_env::real::replace_file(&self.path, accepted_file::write(&entries)).map_err(failed)
     }
+    entries.sort_by_key(|entry| (entry.is_of_search, entry.test.clone()));
+    harness_env::real::replace_file(path, accepted_file::write(&entries)).map_err(failed)
 }
 
 /// Opens or creates a file, and locks it if the file system has locks.

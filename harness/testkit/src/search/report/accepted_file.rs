@@ -5,8 +5,8 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-/// Format 1 is a subset of this one: it has no variants and fewer faults.
-const FORMAT: i64 = 2;
+/// Format 2 is a subset of this one without `[[search]]`, and format 1 also has no variants and fewer faults.
+const FORMAT: i64 = 3;
 const HEAD: &str = "\
 # Accepted anatomy findings, which do not fail a test. An entry matches exactly its differences, after its faults.
 # Fill in each reason, or delete the entry if it is a bug. In differences and faults, `*` matches any text.
@@ -15,20 +15,24 @@ const HEAD: &str = "\
 /// An accepted finding, or one of its variants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Accepted {
+    /// Whether it is one of `anatomy search`.
+    pub is_of_search: bool,
     /// The name of its test. Without one, it holds for all tests.
     pub test: Option<String>,
+    /// Why it is no bug.
     pub reason: String,
+    /// Patterns of what is wrong.
     pub differences: BTreeSet<String>,
     /// Patterns of schedules.
     pub faults: BTreeSet<String>,
     /// A schedule that has shown it.
     pub replay: Option<String>,
-    /// What the variants of a finding share. See [`join`].
+    /// What the variants of a finding share.
     pub finding: Option<String>,
 }
 
 impl Accepted {
-    pub fn is_variant_of(&self, other: &Accepted) -> bool {
+    pub(crate) fn is_variant_of(&self, other: &Accepted) -> bool {
         self.finding.is_some()
             && (&self.finding, &self.test, &self.reason)
                 == (&other.finding, &other.test, &other.reason)
@@ -70,6 +74,8 @@ struct File {
     _format: Option<i64>,
     #[serde(default)]
     finding: Vec<Finding>,
+    #[serde(default)]
+    search: Vec<Finding>,
 }
 
 /// Returns the entries of a file.
@@ -101,7 +107,10 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
     }
     let tidy = |text: &String| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut entries = Vec::new();
-    for (number, finding) in (1..).zip(toml::from_str::<File>(text).map_err(located)?.finding) {
+    let File { finding, search, .. } = toml::from_str(text).map_err(located)?;
+    let all =
+        finding.into_iter().map(|it| (it, false)).chain(search.into_iter().map(|it| (it, true)));
+    for (number, (finding, is_of_search)) in (1..).zip(all) {
         let Finding { test, reason, differences, faults, replay, variant } = finding;
         let list = |key: &str, list: BTreeSet<String>| {
             let list = BTreeSet::from_iter(list.iter().map(tidy).filter(|it| !it.is_empty()));
@@ -109,6 +118,7 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
         };
         let entry = |it: Variant| {
             Ok(Accepted {
+                is_of_search,
                 test: test.as_ref().map(tidy),
                 reason: reason.clone(),
                 differences: list("differences", it.differences)?,
@@ -126,13 +136,16 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
 /// Returns the text of a file with these entries.
 pub fn write(entries: &[Accepted]) -> String {
     let quoted = |text: &String| toml::Value::from(text.as_str()).to_string();
-    let mut text = format!("{HEAD}format = {FORMAT}\n");
+    // A team without searches can go on using an earlier release.
+    let format = if entries.iter().any(|it| it.is_of_search) { FORMAT } else { 2 };
+    let mut text = format!("{HEAD}format = {format}\n");
     for (index, entry) in entries.iter().enumerate() {
         let Accepted { test, reason, differences, faults, replay, .. } = entry;
+        let table = if entry.is_of_search { "search" } else { "finding" };
         if index > 0 && entry.is_variant_of(&entries[index - 1]) {
-            text += "[[finding.variant]]\n";
+            text += &format!("[[{table}.variant]]\n");
         } else {
-            text += "\n[[finding]]\n";
+            text += &format!("\n[[{table}]]\n");
             text.extend(test.iter().map(|test| format!("test = {}\n", quoted(test))));
             let _ = writeln!(text, "reason = {}", quoted(reason));
         }
@@ -175,7 +188,7 @@ mod tests {
     #[test]
     fn mistake_is_named_with_its_place() {
         for (old, new, expected) in [
-            ("format = 1", "format = 3\nnew = 1", "format 3 and needs a newer release"),
+            ("format = 1", "format = 4\nnew = 1", "format 4 and needs a newer release"),
             ("format = 1", "format = 0", "expected a whole number"),
             ("format = 1", "format = '1'", "expected a whole number"),
             ("reason", "why", "line 4: unknown field `why`"),

@@ -4,6 +4,7 @@
 
 use super::verdict::{Finding, Verdict};
 use crate::cli::commands::junit::{Case, opening_tag, suite};
+use crate::cli::commands::search;
 
 const SUITE: &str = "anatomy test";
 
@@ -34,10 +35,11 @@ pub fn of(verdict: &Verdict, name: &str, seconds: f64) -> String {
 /// Returns the result of a command line that has ended with this error.
 pub fn of_error(words: &[String], error: &str) -> String {
     let message = error.lines().next().unwrap_or_default();
-    suite(SUITE, vec![Case::error(&words.join(" "), message, error).of_type("usage")], 0.0)
+    let name = format!("anatomy {}", words[1]);
+    suite(&name, vec![Case::error(&words.join(" "), message, error).of_type("usage")], 0.0)
 }
 
-/// Returns whether a marked file is such a result, and not that of another command.
+/// Returns whether a marked file is such a result, or one of `anatomy search`.
 pub fn is_result(text: &str) -> bool {
-    text.contains(&opening_tag(SUITE))
+    [SUITE, search::results::SUITE].iter().any(|name| text.contains(&opening_tag(name)))
 }

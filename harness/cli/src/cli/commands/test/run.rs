@@ -27,7 +27,7 @@ use crate::cli::error::CliError;
 use crate::cli::value_parsers::Shard;
 use crate::cli::{guard, output, release_hint, request};
 
-const CONFIG: &str = "anatomy.toml";
+pub const CONFIG: &str = "anatomy.toml";
 const WORKER_TIMEOUT: Duration = Duration::from_hours(1);
 /// The seconds before the second line of progress, if standard error is no terminal, and between later ones.
 const FIRST_INTERVAL: f64 = 5.0;

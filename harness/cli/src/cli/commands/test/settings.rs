@@ -10,11 +10,32 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{self, IntoDeserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::cli::commands::search;
 use crate::cli::value_parsers;
 
 const FORMAT: Format = Format::new("test settings file", 1);
 /// The keys whose values keep their letter case.
-const FREE_TEXT: [&str; 23] = [
+const FREE_TEXT: [&str; 43] = [
+    "compose",
+    "images",
+    "service",
+    "postgres",
+    "redis",
+    "setting",
+    "prepare",
+    "ready",
+    "publish",
+    "allow-worker-crashes",
+    "in",
+    "check",
+    "check-in",
+    "repeat",
+    "never-repeat",
+    "spare",
+    "pin",
+    "artifacts",
+    "json",
+    "junit",
     "old-directory",
     "old-command",
     "old-install",
@@ -111,6 +132,8 @@ tables! {
         pub jobs: Option<usize>,
         pub through: Option<String>,
         pub worker_timeout: Option<Time>,
+        /// The options of [`anatomy search`](search.md).
+        pub search: Option<search::args::Settings>,
     }
 }
 
@@ -264,6 +287,12 @@ impl From<Date> for String {
 #[serde(try_from = "String", into = "String")]
 pub struct Time(pub Duration);
 
+impl Time {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        value_parsers::timeout(text).map(Time)
+    }
+}
+
 impl Described for Time {
     fn schema() -> Value {
         String::schema()
@@ -274,7 +303,7 @@ impl TryFrom<String> for Time {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        value_parsers::timeout(&text).map(Time)
+        Time::parse(&text)
     }
 }
 
@@ -332,6 +361,7 @@ impl Settings {
         };
         Settings {
             format: self.format,
+            search: None,
             mutate: options.mutate || self.mutate,
             field: self.field,
             old_image: [self.old_image, options.old_image].concat(),
@@ -457,7 +487,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrMany<T> {
     }
 }
 
-fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+pub fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
     from.deserialize_any(OneOrMany(|text| vec![text], Default::default()))
 }
 
@@ -483,6 +513,11 @@ pub fn shell_words(line: &str) -> Vec<&str> {
 /// Reads a command: a list of words, or a line that the shell splits and then becomes.
 fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
     from.deserialize_any(OneOrMany(shell_words, Default::default()))
+}
+
+/// Reads a list of words, or a script for the shell.
+pub fn script<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    from.deserialize_any(OneOrMany(|text| vec!["sh", "-c", text], Default::default()))
 }
 
 #[test]

@@ -135,9 +135,9 @@ pub(super) struct Port {
 
 impl Project {
     /// Reads a file, or the files that Compose finds in a directory. It starts a process.
-    pub fn read(path: &Path) -> Result<Self, String> {
-        let mut document =
-            serde_json::from_slice(&normalise(path)?).map_err(|error| error.to_string())?;
+    pub fn read(path: &Path, services: &[String]) -> Result<Self, String> {
+        let mut document = serde_json::from_slice(&normalise(path, services)?)
+            .map_err(|error| error.to_string())?;
         unescape(&mut document);
         let project = Project::deserialize(document).map_err(|error| error.to_string())?;
         let refused = project.services.iter().flat_map(|(name, service)| {
@@ -180,7 +180,7 @@ impl Service {
     }
 }
 
-fn normalise(path: &Path) -> Result<Vec<u8>, String> {
+fn normalise(path: &Path, services: &[String]) -> Result<Vec<u8>, String> {
     let path =
         path.canonicalize().and(std::path::absolute(path)).map_err(|error| error.to_string())?;
     for tool in TOOLS {
@@ -195,7 +195,7 @@ fn normalise(path: &Path) -> Result<Vec<u8>, String> {
         } else {
             config.arg("--file").arg(&path)
         };
-        match config.args(["config", "--format", "json"]).output() {
+        match config.args(["config", "--format", "json", "--"]).args(services).output() {
             Ok(output) if output.status.success() => return Ok(output.stdout),
             // Docker can be installed without its Compose plugin.
             Ok(output) if command().arg("version").output().is_ok_and(|it| it.status.success()) => {

@@ -8,7 +8,6 @@ mod services;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use harness_sim::program_driver::outside;
@@ -18,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::drives::programs;
 use super::exec;
 use super::host::{self, Starting};
+use super::stack::{self, Goal, Stack};
 use super::start::Start;
 use crate::hosts::names::names;
 use crate::hosts::units::units;
@@ -26,54 +26,56 @@ use crate::state::world;
 use file::{Condition, Project};
 use services::{Health, Planned};
 
-/// How long a service may take to listen or to complete. Waiting costs no real time.
-const START_LIMIT: Duration = Duration::from_mins(5);
-/// A service that has run this long without listening is a worker.
-const QUIET_TIME: Duration = Duration::from_secs(10);
-
 /// A Compose file, for [`Sim::compose`](crate::Sim::compose). It also converts from a path.
 #[derive(Clone, Debug)]
 #[must_use = "pass it to `Sim::compose`"]
 pub struct Compose {
     path: PathBuf,
     images: Option<PathBuf>,
+    services: Vec<String>,
 }
 
 impl Compose {
     /// Names a file, or a directory in which Compose finds its file and that file's override.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Compose { path: path.into(), images: None }
+        Compose { path: path.into(), images: None, services: Vec::new() }
     }
 
     /// Sets the directory of saved images, in place of `ANATOMY_IMAGES`.
     pub fn images(self, directory: impl Into<PathBuf>) -> Self {
         Compose { images: Some(directory.into()), ..self }
     }
+
+    /// Starts only this service and those that it depends on, as `docker compose up SERVICE` does. It can be repeated.
+    pub fn service(mut self, name: &str) -> Self {
+        self.services.push(name.to_owned());
+        self
+    }
+
+    /// Reads the file and unpacks the images. Returns the names of the hosts.
+    #[doc(hidden)]
+    pub fn hosts(&self) -> Result<Vec<String>, String> {
+        Ok(self.plan()?.into_iter().flat_map(|service| service.hosts).collect())
+    }
+
+    fn plan(&self) -> Result<Vec<Planned>, String> {
+        let project =
+            Project::read(&self.path, &self.services).map_err(|why| self.explain(&why))?;
+        let plan = |name: &String| {
+            Planned::new(self, &project, name)
+                .map_err(|why| self.explain(&format!("{name}: {why}")))
+        };
+        project.services.keys().map(plan).collect()
+    }
+
+    fn explain(&self, why: &str) -> String {
+        format!("cannot start {}: {why}", self.path.display())
+    }
 }
 
 impl<P: AsRef<Path>> From<P> for Compose {
     fn from(path: P) -> Self {
         Compose::new(path.as_ref())
-    }
-}
-
-/// The running services of a [`Compose`] file.
-#[derive(Clone, Debug)]
-pub struct Stack {
-    hosts: Vec<String>,
-    /// The service and its port behind each published one.
-    published: BTreeMap<u16, (String, u16)>,
-}
-
-impl Stack {
-    /// Returns the hosts of all services that have not completed, for [`Sim::chaos`](crate::Sim::chaos).
-    pub fn services(&self) -> Vec<String> {
-        self.hosts.clone()
-    }
-
-    /// Returns the address behind a published port, such as `api:80` for `8080:80`.
-    pub fn address(&self, published: u16) -> Option<String> {
-        self.published.get(&published).map(|(service, port)| format!("{service}:{port}"))
     }
 }
 
@@ -86,13 +88,8 @@ enum Progress {
 }
 
 pub(crate) async fn start(compose: Compose) -> Result<Stack> {
-    let explain = |why: String| format!("cannot start {}: {why}", compose.path.display());
-    let path = compose.path.clone();
-    let project = outside(move || Project::read(&path)).map_err(explain)?;
-    let plan = |name: &String| {
-        Planned::new(&compose, &project, name).map_err(|why| explain(format!("{name}: {why}")))
-    };
-    let services = project.services.keys().map(plan).collect::<Result<Vec<_>, _>>()?;
+    let own = compose.clone();
+    let services = outside(move || own.plan())?;
     let progress = BTreeMap::from_iter(
         services.iter().map(|it| (&*it.name, watch::Sender::new(Progress::Waiting))),
     );
@@ -119,13 +116,13 @@ pub(crate) async fn start(compose: Compose) -> Result<Stack> {
         progress[&*service.name].send_replace(Progress::Ready);
         Ok::<_, String>(running)
     };
-    let hosts = try_join_all(services.iter().map(&run)).await.map_err(explain)?;
+    let hosts =
+        try_join_all(services.iter().map(&run)).await.map_err(|why| compose.explain(&why))?;
     programs().flush(None);
     let published = services.iter().flat_map(|service| {
-        service
-            .ports
-            .iter()
-            .filter_map(|(port, published)| Some(((*published)?, (service.name.clone(), *port))))
+        service.ports.iter().filter_map(|(port, published)| {
+            Some(((*published)?, format!("{}:{port}", service.name)))
+        })
     });
     Ok(Stack {
         hosts: hosts.into_iter().flatten().flatten().collect(),
@@ -151,46 +148,22 @@ fn start_hosts(service: &Planned) -> Vec<watch::Receiver<Start>> {
 async fn await_start(
     service: &Planned,
     host: &str,
-    mut start: watch::Receiver<Start>,
+    start: watch::Receiver<Start>,
     must_complete: bool,
 ) -> Result<Option<String>, String> {
-    let state = start.clone();
-    let explain = |problem: String| {
-        let error = state.borrow().last_error.as_ref().map_or_default(|error| format!("\n{error}"));
-        format!("{host} {problem}{error}")
-    };
-    if let Some(health) = service.health.as_ref().filter(|_| !must_complete) {
-        health.await_pass(host).await.map_err(|why| explain(format!("is not healthy: {why}")))?;
-    }
-    let is_up = |it: &Start| match &service.ports[..] {
-        _ if it.has_completed || must_complete => it.has_completed,
-        [] => it.is_listening(|_| true),
-        ports => it.is_listening(|own| ports.iter().any(|(port, _)| *port == own)),
-    };
-    let wait = async {
-        loop {
-            let exits = start.borrow().exits;
-            if timeout(QUIET_TIME, start.wait_for(is_up)).await.is_ok() {
-                return;
-            }
-            let is_steady = start.borrow().exits == exits && exec::is_running(host);
-            if is_steady && !must_complete && (service.ports.is_empty() || service.health.is_some())
-            {
-                return;
-            }
+    let goal = match &service.health {
+        _ if must_complete => Goal::Completion,
+        Some(health) => {
+            let explain = |why| {
+                format!("{host} is not healthy: {why}{}", start.borrow().describe_last_error())
+            };
+            health.await_pass(host).await.map_err(explain)?;
+            Goal::Any
         }
+        None if service.ports.is_empty() => Goal::Any,
+        None => Goal::Ports(service.ports.iter().map(|(port, _)| *port).collect()),
     };
-    timeout(START_LIMIT, wait).await.map_err(|_| {
-        let missing = if must_complete { "completed".to_owned() } else { "started".to_owned() };
-        let ports = service
-            .ports
-            .first()
-            .filter(|_| !must_complete)
-            .map(|(port, _)| format!(" to listen on {port}"));
-        explain(format!("has not {missing}{} within {START_LIMIT:?}", ports.unwrap_or_default()))
-    })?;
-    let has_completed = state.borrow().has_completed;
-    Ok((!has_completed).then(|| host.to_owned()))
+    Ok(stack::await_start(host, start, &goal).await?.then(|| host.to_owned()))
 }
 
 impl Health {

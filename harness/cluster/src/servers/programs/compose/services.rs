@@ -39,7 +39,7 @@ impl Planned {
     pub fn new(compose: &Compose, project: &Project, name: &str) -> Result<Self, String> {
         let service = &project.services[name];
         let mut program = program(compose, project, name)?;
-        let image = program.contained().load()?;
+        let image = program.contained().load_here()?;
         let name = name.to_lowercase();
         let hosts = match service.deploy.replicas.or(service.scale).unwrap_or(1) {
             1 => vec![name.clone()],

@@ -1,0 +1,323 @@
+//! The arguments of `anatomy search`. The same type reads the table `[search]` of `anatomy.toml`.
+
+use std::path::PathBuf;
+
+use anatomy::sim::Chaos;
+use anatomy::sim::command::KINDS;
+use clap::{ArgAction, Args, Command};
+use harness_scenario::escape;
+use harness_scenario::internal::reference::{Described, Value, field, json, table, text_or_list};
+use serde::{Deserialize, Serialize};
+
+use crate::cli::commands::test::settings::{Time, list, script};
+use crate::cli::value_parsers::{self, Shard};
+
+const STACK: &str = "The stack";
+const SUITE: &str = "The suite";
+const SEARCH: &str = "The search";
+const RESULTS: &str = "Findings and results";
+
+const NOTES: &str = "\
+The stack and the suite run in virtual time, on a simulated network. A gateway repeats the suite's \
+idempotent requests, and its timeouts wait for each fault. A finding is a wrong answer, no recovery, \
+a crash or a failed --check. The exit status is 0 without one, 1 for a finding or an inconclusive \
+search, and 2 for wrong usage.
+
+Examples:
+  anatomy search -- pytest tests/e2e -k checkout
+  anatomy search --postgres db=migrations --program 'api=python app.py' -- ./smoke.sh
+
+Manual: docs/search.md";
+
+/// The options that a replay has no use for.
+const ONLY_FOR_SEARCHES: [&str; 13] = [
+    "accept",
+    "artifacts",
+    "faults",
+    "jobs",
+    "json",
+    "junit",
+    "keep-going",
+    "max-time",
+    "pin",
+    "replay",
+    "schedules",
+    "seed",
+    "shard",
+];
+
+#[derive(Args)]
+#[command(after_help = NOTES)]
+pub struct SearchArgs {
+    /// A file with the options as keys of the table [search]. Everything runs in its directory.
+    /// Options extend its lists and replace its other values [default: anatomy.toml, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    #[command(flatten)]
+    pub settings: Settings,
+}
+
+#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Settings {
+    /// The suite: any command that calls the stack, and exits with an error if a test fails
+    #[arg(last = true, value_name = "COMMAND")]
+    #[serde(deserialize_with = "script")]
+    pub command: Vec<String>,
+
+    /// A Compose file, or its directory [default: the one in this directory, unless you name programs]
+    #[arg(long, value_name = "FILE", help_heading = STACK)]
+    pub compose: Option<PathBuf>,
+    /// A directory of saved images, which come before those of Docker or Podman
+    #[arg(long, value_name = "DIR", help_heading = STACK)]
+    pub images: Option<PathBuf>,
+    /// Start only this Compose service and those that it depends on
+    #[arg(long, value_name = "NAME", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub service: Vec<String>,
+    /// Run the installed PostgreSQL on the host NAME, with a directory of migrations or a file of
+    /// SQL. Programs and the suite get `NAME_URL`, `DATABASE_URL` and `PGHOST`
+    #[arg(long, value_name = "NAME[=PATH]", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub postgres: Vec<String>,
+    /// Run the installed Redis on the host NAME, with a log that it syncs at each write. Programs and
+    /// the suite get `NAME_URL` and `REDIS_URL`
+    #[arg(long, value_name = "NAME", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub redis: Vec<String>,
+    /// A setting of such a server, as in `cache:appendonly=no`. PostgreSQL also takes `user` and `database`
+    #[arg(long, value_name = "NAME:KEY=VALUE", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub setting: Vec<String>,
+    /// A shell command that fills a PostgreSQL server before its first start, such as your migration tool
+    #[arg(long, value_name = "NAME=COMMAND", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub prepare: Vec<String>,
+    /// Run a shell command as a service on the host NAME. Programs start in order, each when the
+    /// one before listens on 0.0.0.0, or has run for ten virtual seconds without a port
+    #[arg(long, value_name = "NAME=COMMAND", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub program: Vec<String>,
+    /// Wait instead until that program prints this text
+    #[arg(long, value_name = "NAME=TEXT", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub ready: Vec<String>,
+    /// Set a variable for each --program and for the suite
+    #[arg(long, value_name = "NAME=VALUE", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub env: Vec<String>,
+    /// Let the suite reach a service at a port of localhost, as in `8080=api:80`. A Compose file's
+    /// ports and each program's own are published already
+    #[arg(long, value_name = "PORT=NAME:PORT", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub publish: Vec<String>,
+    /// Let this service survive the crash of a subprocess or a thread
+    #[arg(long, value_name = "NAME", help_heading = STACK)]
+    #[serde(deserialize_with = "list")]
+    pub allow_worker_crashes: Vec<String>,
+    /// The simulated date at which each run begins [default: 2027-01-01]
+    #[arg(long, value_name = "YYYY-MM-DD", help_heading = STACK)]
+    pub date: Option<String>,
+    /// Fail if a process uses this much CPU time without waiting [default: 1m]
+    #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = STACK)]
+    pub busy_limit: Option<Time>,
+
+    /// Run the suite with this service's image and variables, on a host of its own
+    #[arg(long = "in", value_name = "NAME", help_heading = SUITE)]
+    #[serde(rename = "in")]
+    pub within: Option<String>,
+    /// A shell command that has to succeed after the faults, such as a query for an invariant. It
+    /// also judges the runs in which the suite has stopped at an error
+    #[arg(long, value_name = "COMMAND", help_heading = SUITE)]
+    #[serde(deserialize_with = "list")]
+    pub check: Vec<String>,
+    /// Run the checks with this service's image and variables [default: as for the suite]
+    #[arg(long, value_name = "NAME", help_heading = SUITE)]
+    pub check_in: Option<String>,
+    /// Run this many copies of the suite at once, so that their requests race. They must not share fixtures
+    #[arg(long, value_name = "N", help_heading = SUITE)]
+    pub clients: Option<usize>,
+    /// Further requests that are safe to repeat, such as `POST /search/*` or `PATCH`
+    #[arg(long, value_name = "PATTERN", help_heading = SUITE)]
+    #[serde(deserialize_with = "list")]
+    pub repeat: Vec<String>,
+    /// Requests that are not safe to repeat, although their method says so
+    #[arg(long, value_name = "PATTERN", help_heading = SUITE)]
+    #[serde(deserialize_with = "list")]
+    pub never_repeat: Vec<String>,
+    /// Count every failure of a suite that handles errors itself. Nothing is repeated, and its clock goes on
+    #[arg(long, help_heading = SUITE)]
+    pub plain: bool,
+    /// The virtual time that the services have to recover from a fault [default: 1m]
+    #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SUITE)]
+    pub recovery_time: Option<Time>,
+    /// The virtual time that the suite may take besides [default: 5m]
+    #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SUITE)]
+    pub timeout: Option<Time>,
+
+    /// The number of runs, without those that confirm or shrink a finding. With 0, only the pins run
+    /// [default: 500]
+    #[arg(long, env = "ANATOMY_SCHEDULES", value_name = "N", help_heading = SEARCH)]
+    pub schedules: Option<usize>,
+    /// End the search after this much real time, except to confirm a finding
+    #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SEARCH)]
+    pub max_time: Option<Time>,
+    /// Inject only these kinds of faults, such as `kill,lost-reply` [default: all except http-error]
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = SEARCH)]
+    #[serde(deserialize_with = "list")]
+    pub faults: Vec<String>,
+    /// Inject these kinds in addition to the default ones
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = SEARCH)]
+    #[serde(deserialize_with = "list")]
+    pub with_faults: Vec<String>,
+    /// Do not inject these kinds
+    #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = SEARCH)]
+    #[serde(deserialize_with = "list")]
+    pub without_faults: Vec<String>,
+    /// Inject no fault into this service, such as a mock
+    #[arg(long, value_name = "NAME", help_heading = SEARCH)]
+    #[serde(deserialize_with = "list")]
+    pub spare: Vec<String>,
+    /// Random seed [default: 0]
+    #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed, help_heading = SEARCH)]
+    pub seed: Option<u64>,
+    /// Number of parallel runs [default: one for each core]
+    #[arg(long, env = "ANATOMY_JOBS", value_name = "N", value_parser = value_parsers::jobs, help_heading = SEARCH)]
+    pub jobs: Option<usize>,
+    /// Divide the schedules into N parts and execute only part I, counted from 0
+    #[arg(long, env = "ANATOMY_SHARD", value_name = "I/N", value_parser = value_parsers::shard, help_heading = SEARCH)]
+    pub shard: Option<Shard>,
+
+    /// Continue after a finding, and report each distinct one
+    #[arg(long, help_heading = RESULTS)]
+    pub keep_going: bool,
+    /// Like --keep-going, but add the new findings to anatomy.accepted.toml and pass
+    #[arg(long, help_heading = RESULTS)]
+    pub accept: bool,
+    /// The name of this search in anatomy.accepted.toml and in results
+    #[arg(long, value_name = "NAME", help_heading = RESULTS)]
+    pub name: Option<String>,
+    /// Execute only this schedule
+    #[arg(long, value_name = "SCHEDULE", help_heading = RESULTS)]
+    pub replay: Option<String>,
+    /// Execute this schedule before the search, as a regression test
+    #[arg(long, value_name = "SCHEDULE", help_heading = RESULTS)]
+    #[serde(deserialize_with = "list")]
+    pub pin: Vec<String>,
+    /// Save the logs, files and packets of each finding or replay in a new directory below this one
+    #[arg(long, env = "ANATOMY_ARTIFACTS", value_name = "DIR", help_heading = RESULTS)]
+    pub artifacts: Option<PathBuf>,
+    /// Write the result as JSON to this file; without a file, print it in place of the report
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-", help_heading = RESULTS)]
+    pub json: Option<PathBuf>,
+    /// Write the result as JUnit XML to this file; without a file, print it in place of the report
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-", help_heading = RESULTS)]
+    pub junit: Option<PathBuf>,
+}
+
+impl Settings {
+    /// Adds the options to the settings of a file.
+    pub fn with(self, options: &Settings) -> Result<Self, serde_json::Error> {
+        let mut all = serde_json::to_value(self)?;
+        for (key, value) in options.given()? {
+            match (&mut all[&key], value) {
+                (Value::Array(old), Value::Array(new))
+                    if !["command", "faults"].contains(&&*key) =>
+                {
+                    old.extend(new)
+                }
+                (old, new) => *old = new,
+            }
+        }
+        serde_json::from_value(all)
+    }
+
+    /// Returns the keys that do not have their default.
+    fn given(&self) -> Result<Vec<(String, Value)>, serde_json::Error> {
+        let default = serde_json::to_value(Settings::default())?;
+        let Value::Object(own) = serde_json::to_value(self)? else {
+            unreachable!("it is a struct")
+        };
+        Ok(own.into_iter().filter(|(key, value)| default[key] != *value).collect())
+    }
+
+    /// Returns the kinds of faults for a search.
+    pub fn kinds(&self) -> Result<Vec<Chaos>, String> {
+        let parse = |names: &[String]| {
+            let find = |name: &String| {
+                let known = || Vec::from_iter(KINDS.iter().map(|kind| kind_name(*kind))).join(", ");
+                let found = KINDS
+                    .iter()
+                    .find(|kind| kind_name(**kind) == name.trim().to_lowercase().replace('_', "-"));
+                found
+                    .copied()
+                    .ok_or_else(|| format!("unknown fault {name:?}; expected one of {}", known()))
+            };
+            names.iter().map(find).collect::<Result<Vec<_>, _>>()
+        };
+        let named = if self.faults.is_empty() { Chaos::ANY.to_vec() } else { parse(&self.faults)? };
+        let (with, without) = (parse(&self.with_faults)?, parse(&self.without_faults)?);
+        let is_wanted =
+            |kind: &Chaos| (named.contains(kind) || with.contains(kind)) && !without.contains(kind);
+        let kinds = Vec::from_iter(KINDS.iter().copied().filter(is_wanted));
+        if kinds.is_empty() {
+            Err("--without-faults leaves no fault".to_owned())
+        } else {
+            Ok(kinds)
+        }
+    }
+}
+
+impl SearchArgs {
+    /// Returns the command line that replays a schedule.
+    pub fn replay(&self, schedule: &str) -> String {
+        let mut words = vec!["anatomy".to_owned(), "search".to_owned()];
+        words.extend(
+            self.config.iter().flat_map(|path| ["--config".to_owned(), path.display().to_string()]),
+        );
+        for (key, value) in self.settings.given().expect("`with` has converted them") {
+            let values = value.as_array().cloned().unwrap_or(vec![value]);
+            for value in
+                values.iter().filter(|_| key != "command" && !ONLY_FOR_SEARCHES.contains(&&*key))
+            {
+                words.push(format!("--{key}"));
+                words.extend(
+                    value
+                        .as_str()
+                        .map(str::to_owned)
+                        .or(value.as_number().map(ToString::to_string)),
+                );
+            }
+        }
+        words.extend(["--replay".to_owned(), schedule.to_owned()]);
+        words.extend((!self.settings.command.is_empty()).then(|| "--".to_owned()));
+        Vec::from_iter(words.iter().chain(&self.settings.command).map(|word| escape::shell(word)))
+            .join(" ")
+    }
+}
+
+/// Returns the name of a kind in options, such as `power-loss`.
+pub fn kind_name(kind: Chaos) -> String {
+    let part = |letter: char| {
+        if letter.is_uppercase() { format!("-{letter}") } else { letter.to_string() }
+    };
+    String::from_iter(format!("{kind:?}").chars().map(part))[1..].to_lowercase()
+}
+
+impl Described for Settings {
+    fn schema() -> Value {
+        let command = Settings::augment_args(Command::new("search"));
+        table(command.get_arguments().filter_map(|option| {
+            let (name, help) =
+                (option.get_long().unwrap_or("command"), format!("{}.", option.get_help()?));
+            let field = match (option.get_action(), option.get_value_names()) {
+                (ArgAction::SetTrue, _) => field::<bool>,
+                (ArgAction::Append, _) => field::<Vec<String>>,
+                (_, Some([name])) if name == "N" => field::<u64>,
+                _ => field::<String>,
+            };
+            let is_list = matches!(option.get_action(), ArgAction::Append);
+            field(name, &[&help], &[], true, &[if is_list { text_or_list() } else { json!({}) }])
+        }))
+    }
+}

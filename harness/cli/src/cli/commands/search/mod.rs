@@ -1,0 +1,314 @@
+//! `anatomy search`: searches a stack for faults, with an unchanged test suite as its workload.
+//!
+//! It is a front end of `sim().search`. `stack` builds the test, and `results` and `progress` print.
+
+pub mod args;
+mod progress;
+pub mod results;
+mod stack;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anatomy::internal::{Accepted, accept_for_search, accepted_for_search};
+use anatomy::sim::command::{Front, Options, Report, Searched, Status};
+use anatomy::sim::{Builder, Chaos, Schedule};
+use harness_env::Lock;
+use harness_env::pattern::matches_pattern;
+use harness_env::real::Replacement;
+use harness_explore::formats;
+use harness_explore::sweep::pool;
+use harness_report::terminal::counted;
+use harness_scenario::escape;
+
+use self::args::{SearchArgs, Settings};
+use self::progress::Progress;
+use self::results::{Finding, Results, Verdict, reword, reword_coverage};
+use self::stack::Plan;
+use super::test::settings::{self, STANDARD_STREAM};
+use super::test::{earlier_result, run::CONFIG};
+use crate::cli::error::CliError;
+use crate::cli::{guard, output, request, value_parsers};
+
+const SCHEDULES: usize = 500;
+/// The start of the message about a command that cannot even start.
+const CANNOT_RUN: &str = "without any fault, cannot run ";
+
+struct Search<'a> {
+    args: &'a SearchArgs,
+    settings: &'a Settings,
+    accepted: Vec<Accepted>,
+    progress: Arc<Lock<Progress>>,
+    results: Lock<Results>,
+}
+
+pub fn run(args: &SearchArgs) -> Result<u8, CliError> {
+    let (settings, accepted_file) = &read_settings(args).map_err(CliError::Usage)?;
+    guard::Files::of_search(settings, accepted_file).check()?;
+    check_outputs(settings, accepted_file)?;
+    let kinds = settings.kinds().map_err(CliError::Usage)?;
+    let pins = if settings.replay.is_some() { settings.replay.as_slice() } else { &settings.pin };
+    let pins = pins.iter().map(|pin| pin.parse::<Schedule>()).collect::<Result<Vec<_>, _>>();
+    let pins = pins.map_err(|error| CliError::Usage(error.to_string()))?;
+    let budget = settings.schedules.unwrap_or(SCHEDULES) * usize::from(settings.replay.is_none());
+    if budget == 0 && pins.is_empty() {
+        return Err(CliError::Usage(
+            "--schedules 0 runs only the pins, but there are none".to_owned(),
+        ));
+    }
+    let mut accepted = accepted_for_search(accepted_file).map_err(CliError::Usage)?;
+    accepted.retain(|entry| entry.test.is_none() || entry.test == settings.name);
+    let own_runs = budget.div_ceil(settings.shard.map_or(1, |shard| shard.parts().1));
+    let progress = Progress::watch(own_runs, settings.max_time.map(|time| time.0));
+    let progress = progress.map_err(|error| format!("cannot install signal handlers: {error}"))?;
+    progress.lock().say("reading the stack");
+    let plan =
+        Plan::new(settings).inspect_err(|_| progress.lock().clear()).map_err(CliError::Usage)?;
+
+    let search = Search { args, settings, accepted, progress, results: Lock::default() };
+    let mut goes_on = true;
+    for pin in &pins {
+        goes_on = goes_on && search.replay(&plan, pin, &kinds)?;
+    }
+    if goes_on && budget > 0 {
+        search.explore(&plan, budget, &kinds)?;
+    }
+    search.finish(accepted_file)
+}
+
+/// Enters the directory of the settings file. Also returns the path of the accepted findings.
+fn read_settings(args: &SearchArgs) -> Result<(Settings, PathBuf), String> {
+    let default = Path::new(CONFIG);
+    let path = args.config.as_deref().unwrap_or(default);
+    let exists = args.config.is_some() || default.symlink_metadata().is_ok();
+    let file =
+        exists.then(|| settings::Settings::read(path)).transpose()?.and_then(|file| file.search);
+    let mut options = args.settings.clone();
+    if let Some(folder) = path.parent().filter(|folder| !folder.is_empty()) {
+        let Settings { compose, images, artifacts, json, junit, .. } = &mut options;
+        let paths = [compose, images, artifacts, json, junit].into_iter().flatten();
+        for path in paths.filter(|path| *path != Path::new(STANDARD_STREAM)) {
+            *path = std::path::absolute(&*path)
+                .map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        std::env::set_current_dir(folder)
+            .map_err(|error| format!("{}: {error}", folder.display()))?;
+    }
+    let settings = file.unwrap_or_default().with(&options).map_err(|error| error.to_string())?;
+    settings.jobs.map(|jobs| value_parsers::jobs(&jobs.to_string())).transpose()?;
+    Ok((settings, Path::new(path.file_name().unwrap_or_default()).with_extension("accepted.toml")))
+}
+
+/// A search takes minutes, so its files are checked before.
+fn check_outputs(settings: &Settings, accepted_file: &Path) -> Result<(), CliError> {
+    if let Some(path) = settings.json.as_ref().filter(|_| settings.json == settings.junit) {
+        return Err(CliError::Usage(format!(
+            "--json and --junit both write to `{}`",
+            path.display()
+        )));
+    }
+    let accepted_file = settings.accept.then_some(accepted_file);
+    for (option, path) in [
+        ("--json", settings.json.as_deref()),
+        ("--junit", settings.junit.as_deref()),
+        ("--accept", accepted_file),
+    ] {
+        let Some(path) = path.filter(|path| *path != Path::new(STANDARD_STREAM)) else { continue };
+        let checked = Replacement::check(path)
+            .and_then(|()| formats::check_replaceable(results::FORMAT, path));
+        checked.map_err(|error| request::unwritable(option, path, &error))?;
+    }
+    let create = |path: &PathBuf| {
+        std::fs::create_dir_all(path).map_err(|it| request::unwritable("--artifacts", path, &it))
+    };
+    settings.artifacts.iter().try_for_each(create)
+}
+
+impl Search<'_> {
+    /// Returns whether the search goes on.
+    fn replay(&self, plan: &Plan<'_>, pin: &Schedule, kinds: &[Chaos]) -> Result<bool, CliError> {
+        let line = Vec::from_iter(pin.to_string().lines()).join("; ");
+        self.progress.lock().say(&format!("replaying {line}"));
+        let mut kinds = kinds.to_vec();
+        kinds.extend(Vec::from_iter(pin.kinds().into_iter().filter(|kind| !kinds.contains(kind))));
+        let searched = self.execute(plan, plan.builder.clone().schedule(&line), &kinds)?;
+        if self.settings.replay.is_some() {
+            self.count(&searched);
+        }
+        match searched.failure {
+            Some(report) if report.is_finding => return Ok(self.finding(report)),
+            Some(report) => self.results.lock().problem = Some(self.convert(&report)),
+            None if self.settings.replay.is_some() => {}
+            None => self.results.lock().pins.push(line),
+        }
+        Ok(self.results.lock().problem.is_none())
+    }
+
+    fn explore(&self, plan: &Plan<'_>, budget: usize, kinds: &[Chaos]) -> Result<(), CliError> {
+        self.progress.lock().say("starting the stack, and running the suite without faults");
+        let mut builder = plan.builder.clone().budget(budget);
+        if self.settings.keep_going || self.settings.accept || !self.accepted.is_empty() {
+            builder = builder.keep_going();
+        }
+        let searched = self.execute(plan, builder, kinds)?;
+        self.count(&searched);
+        self.results.lock().problem = searched.failure.map(|report| self.convert(&report));
+        Ok(())
+    }
+
+    fn execute(
+        &self,
+        plan: &Plan<'_>,
+        mut builder: Builder,
+        kinds: &[Chaos],
+    ) -> Result<Searched, CliError> {
+        let Settings { jobs, shard, artifacts, seed, max_time, .. } = self.settings;
+        if let Some(limit) = max_time {
+            let spent = std::time::Duration::from_secs_f64(self.progress.lock().clock.seconds());
+            builder = builder.real_time_limit(limit.0.saturating_sub(spent));
+        }
+        let (jobs, shard) =
+            (jobs.unwrap_or_else(pool::default_jobs), shard.map(|shard| shard.parts()));
+        let options = Options { jobs, shard, seed: *seed, artifacts: artifacts.clone() };
+        let searched = builder.search_for(self, &options, async |sim| plan.run(sim, kinds).await);
+        self.progress.lock().clear();
+        let searched =
+            searched.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+        output::print_message(&printable(&searched.output));
+        let warnings = &mut self.results.lock().warnings;
+        warnings.extend(Vec::from_iter(
+            searched.warnings.iter().map(|it| reword(it)).filter(|it| !warnings.contains(it)),
+        ));
+        Ok(searched)
+    }
+
+    fn count(&self, searched: &Searched) {
+        let mut results = self.results.lock();
+        (results.runs, results.excused) = (searched.runs, searched.excused);
+        results.coverage = reword_coverage(&searched.coverage);
+    }
+
+    fn convert(&self, report: &Report) -> Finding {
+        Finding::new(report, |schedule| self.args.replay(schedule))
+    }
+
+    /// Prints a part of the report, unless a document takes its place.
+    fn print(&self, text: &str) {
+        let is_replaced =
+            [&self.settings.json, &self.settings.junit].contains(&&Some(STANDARD_STREAM.into()));
+        let mut progress = self.progress.lock();
+        progress.clear();
+        if is_replaced {
+            output::print_message(&printable(text))
+        } else {
+            output::print_result(&printable(text))
+        }
+    }
+
+    fn finish(&self, accepted_file: &Path) -> Result<u8, CliError> {
+        let mut results = std::mem::take(&mut *self.results.lock());
+        let (signal, seconds) = {
+            let mut progress = self.progress.lock();
+            (progress.signal.take(), progress.clock.seconds())
+        };
+        if let Some(signal) = &signal {
+            (results.interrupted, results.problem) = (Some(signal.name), None);
+            results.coverage = results.coverage.replace("\n  stopped early by --max-time", "");
+        }
+        results.warnings.iter().for_each(|warning| output::print_labelled("warning", warning));
+        if let Some(why) =
+            results.problem.as_ref().and_then(|it| it.message.strip_prefix(CANNOT_RUN))
+        {
+            return Err(CliError::Usage(format!("cannot run {why}")));
+        }
+        if !(results.findings.is_empty() || self.settings.keep_going || self.settings.accept) {
+            results.coverage.clear();
+        }
+        if self.settings.accept && !results.findings.is_empty() {
+            self.accept(&mut results, accepted_file)?;
+        }
+        match &results.problem {
+            Some(problem) if results.runs <= 1 => self.print(&format!("{}\n", problem.report)),
+            Some(problem) => self.print(&format!("{}\n{}\n", results.summary(), problem.message)),
+            None => self.print(&results.summary()),
+        }
+        let Settings { name, command, shard, json, junit, .. } = self.settings;
+        let name = name.clone().unwrap_or(command.join(" "))
+            + &shard.map_or_default(|it| format!(", shard {it}"));
+        for (option, path, text) in
+            [("--json", json, results.json()), ("--junit", junit, results.junit(&name, seconds))]
+        {
+            if let Some(path) = path {
+                output::defer(
+                    earlier_result::replace(path, &text)
+                        .map_err(|error| request::unwritable(option, path, &error)),
+                );
+            }
+        }
+        match signal {
+            Some(signal) => signal.exit(),
+            None => Ok((results.verdict() != Verdict::Passed).into()),
+        }
+    }
+
+    fn accept(&self, results: &mut Results, file: &Path) -> Result<(), CliError> {
+        let entry = |finding: &Finding| Accepted {
+            test: self.settings.name.clone(),
+            differences: [finding.title.clone()].into(),
+            faults: [finding.kinds()].into(),
+            replay: Some(finding.schedule.clone()),
+            ..Accepted::default()
+        };
+        accept_for_search(file, results.findings.iter().map(entry).collect())
+            .map_err(CliError::Usage)?;
+        self.print(&format!(
+            "{} added to {}; fill in each reason\n",
+            counted(results.findings.len(), "finding"),
+            file.display()
+        ));
+        results.accepted.extend(
+            results.findings.drain(..).map(|it| Finding { reason: Some(String::new()), ..it }),
+        );
+        Ok(())
+    }
+}
+
+impl Front for Search<'_> {
+    fn replay(&self, schedule: &str) -> String {
+        self.args.replay(schedule)
+    }
+
+    fn pin(&self, schedule: &str) -> String {
+        format!(
+            "keep in the table [search] of {CONFIG}: pin = [{}]",
+            serde_json::Value::from(schedule)
+        )
+    }
+
+    fn status(&self, status: Status) {
+        self.progress.lock().set(status);
+    }
+
+    fn finding(&self, report: Report) -> bool {
+        let mut finding = self.convert(&report);
+        let accepts = |entry: &&Accepted| {
+            entry.differences.iter().any(|it| matches_pattern(it, &finding.title))
+                && entry.faults.iter().any(|it| matches_pattern(it, &finding.kinds()))
+        };
+        // A pin asks for its run to pass.
+        let entry = self.accepted.iter().find(accepts).filter(|_| !report.is_pinned);
+        finding.reason = entry.map(|entry| entry.reason.clone());
+        if finding.reason.is_some() {
+            self.results.lock().accepted.push(finding);
+            return true;
+        }
+        self.print(&format!("{}\n\n", finding.report));
+        self.results.lock().findings.push(finding);
+        self.settings.keep_going || self.settings.accept
+    }
+}
+
+/// Programs' output is a part of a report.
+fn printable(text: &str) -> String {
+    Vec::from_iter(text.split('\n').map(escape::terminal)).join("\n")
+}

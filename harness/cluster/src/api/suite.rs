@@ -1,0 +1,311 @@
+//! Runs an unchanged test suite against a stack under faults, and raises the alarms of [`crate::model::suite`].
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{MaybeDone, join_all, maybe_done};
+use tokio::time::sleep;
+
+use super::sim::Sim;
+use crate::hosts::units::units;
+use crate::model::error::Result;
+use crate::model::kinds::Chaos;
+use crate::model::outcome::inconclusive;
+use crate::model::suite::{Alarm, Pass, Recovery, Role, SuiteRun};
+use crate::servers::programs::Program;
+use crate::servers::programs::drives::programs;
+use crate::servers::programs::gateway::{Gateway, Rules};
+use crate::servers::programs::stack::Stack;
+use crate::state::disturbance::{Disturbance, Lasting, disturbance};
+use crate::state::observer::observer;
+use crate::state::report::report;
+use crate::state::{config, world};
+
+const HOST: &str = "suite";
+/// Most services are back this long after a fault, so that one further pass is enough.
+const SETTLING_TIME: Duration = Duration::from_secs(10);
+/// The passes after the faults, in a usual run and in a patient one. Each dead connection of a pool can fail one.
+const PASSES: [usize; 2] = [2, 12];
+
+/// An unchanged test suite in any language, for [`Stack::check`]. It also converts from a [`Program`].
+#[derive(Clone, Debug)]
+#[must_use = "pass it to `Stack::check`"]
+pub struct Suite {
+    program: Program,
+    checks: Vec<Program>,
+    clients: usize,
+    rules: Rules,
+}
+
+impl Suite {
+    /// Names the command that runs the suite. It has to exit with an error if a test fails.
+    pub fn new(program: impl Into<Program>) -> Self {
+        let (recovery_time, timeout) = (Duration::from_mins(1), Duration::from_mins(5));
+        let rules = Rules { is_plain: false, repeats: Vec::new(), recovery_time, timeout };
+        Suite { program: program.into(), checks: Vec::new(), clients: 1, rules }
+    }
+
+    /// Adds a command that has to succeed after the faults, however the suite has ended. It is repeated until the
+    /// [`recovery_time`](Self::recovery_time) is over.
+    pub fn check(mut self, command: impl Into<Program>) -> Self {
+        self.checks.push(command.into());
+        self
+    }
+
+    /// Runs this many copies at once, so that their requests race. They must not share fixtures.
+    ///
+    /// # Panics
+    /// If the number is 0.
+    #[track_caller]
+    pub fn clients(self, clients: usize) -> Self {
+        assert!(clients > 0, "a suite needs at least one client");
+        Suite { clients, ..self }
+    }
+
+    /// Lets the gateway repeat further requests, such as `POST /search/*` or `PATCH`.
+    pub fn repeat(mut self, pattern: &str) -> Self {
+        self.rules.repeats.push((pattern.to_owned(), true));
+        self
+    }
+
+    /// Keeps the gateway from repeating these requests.
+    pub fn never_repeat(mut self, pattern: &str) -> Self {
+        self.rules.repeats.push((pattern.to_owned(), false));
+        self
+    }
+
+    /// Makes every failure count, for a suite that handles errors itself. Nothing is repeated, and its clock goes on.
+    pub fn plain(mut self) -> Self {
+        self.rules.is_plain = true;
+        self
+    }
+
+    /// Sets the virtual time that the services have to recover from a fault. The default is one minute.
+    pub fn recovery_time(mut self, time: Duration) -> Self {
+        self.rules.recovery_time = time;
+        self
+    }
+
+    /// Sets how much virtual time the suite may take besides. The default is five minutes.
+    pub fn timeout(mut self, time: Duration) -> Self {
+        self.rules.timeout = time;
+        self
+    }
+}
+
+impl<P: Into<Program>> From<P> for Suite {
+    fn from(program: P) -> Self {
+        Suite::new(program)
+    }
+}
+
+/// A command that waits at its first connection, so that a warm start includes its imports.
+struct Held<F: Future> {
+    gateway: Rc<Gateway>,
+    pass: MaybeDone<std::pin::Pin<Box<F>>>,
+}
+
+impl<F: Future<Output = Pass>> Held<F> {
+    /// Returns the pass of a command that has ended without a connection.
+    async fn wait(&mut self) -> Option<Pass> {
+        tokio::select! {
+            biased;
+            () = self.gateway.called() => None,
+            () = &mut self.pass => std::pin::Pin::new(&mut self.pass).take_output(),
+        }
+    }
+
+    async fn finish(mut self) -> Pass {
+        self.gateway.open();
+        (&mut self.pass).await;
+        pin!(self.pass).take_output().expect("it has ended")
+    }
+}
+
+impl Stack {
+    /// Runs a suite while all services meet these kinds of [chaos](Sim::chaos), heals them, and runs it again. Call it
+    /// once in a [search](crate::Builder::search), which confirms each failure with control runs.
+    ///
+    /// The suite has its own host, which no fault reaches. A gateway there repeats its idempotent requests, and its
+    /// timers wait for the services. A failure after an error that has reached it all the same is *excused*.
+    ///
+    /// # Errors
+    /// The suite has failed although no error has reached it, it still fails after the faults, or a
+    /// [check](Suite::check) has failed.
+    pub async fn check(&self, suite: impl Into<Suite>, kinds: &[Chaos]) -> Result {
+        let suite = suite.into();
+        let Suite { program, rules, clients, .. } = &suite;
+        if self.services().is_empty() {
+            return Err("the stack has no running service for the faults".into());
+        }
+        programs().hosts.borrow().keys().for_each(|host| units().restart_on_error(host));
+        programs().flush(None);
+        programs().is_suite_running.set(true);
+        let ports = self.ports_of(program).await?;
+        let hold = async |host: &str, copy| {
+            let gateway = Gateway::start((host, copy), rules, ports.clone()).await;
+            Held { pass: maybe_done(Box::pin(gateway.run(program))), gateway }
+        };
+        let mut copies = Vec::new();
+        for copy in 0..*clients {
+            let host = if *clients == 1 { HOST.to_owned() } else { format!("{HOST}-{}", copy + 1) };
+            copies.push(hold(&host, Some(copy)).await);
+        }
+        self.await_connections(&mut copies).await?;
+        let mut again = Vec::new();
+        if !rules.is_plain {
+            again.push(hold(&format!("{HOST}-again"), None).await);
+            self.await_connections(&mut again).await?;
+        }
+        // A snapshot needs the programs at rest.
+        sleep(Duration::from_millis(1)).await;
+
+        Sim.chaos(self.services(), kinds);
+        let passes = join_all(copies.into_iter().map(Held::finish));
+        let copies = tokio::select! {
+            biased;
+            () = imitate_faults() => unreachable!("it never ends"),
+            copies = passes => copies,
+        };
+        let mut run =
+            SuiteRun { copies, has_check: !suite.checks.is_empty(), ..SuiteRun::default() };
+        let result = self.judge(&suite, &mut run, again.pop()).await;
+        observer().update(|observed| observed.suite = Some(run));
+        programs().is_suite_running.set(false);
+        result
+    }
+
+    async fn await_connections(&self, commands: &mut [Held<impl Future<Output = Pass>>]) -> Result {
+        let ended =
+            join_all(commands.iter_mut().map(Held::wait)).await.into_iter().flatten().next();
+        let ports = self.describe_ports();
+        match ended.map(|pass| pass.failure) {
+            None => Ok(()),
+            Some(Some(failure)) => {
+                Err(format!("the suite fails before it connects to the stack: {failure}\n{ports}")
+                    .into())
+            }
+            Some(None) => Err(inconclusive(&format!(
+                "the suite passes without a connection to the stack; {ports}"
+            ))
+            .into()),
+        }
+    }
+
+    async fn judge(
+        &self,
+        suite: &Suite,
+        run: &mut SuiteRun,
+        again: Option<Held<impl Future<Output = Pass>>>,
+    ) -> Result {
+        Sim.heal();
+        let first_start = disturbance().borrow().first_start();
+        run.faults = first_start.map(|start| start..disturbance().borrow().last_end);
+        for (index, copy) in run.copies.clone().into_iter().enumerate() {
+            let Some(failure) = copy.failure else { continue };
+            if run.faults.is_none() && matches!(config().guidance.role, Role::Alone) {
+                let advice = match suite.clients {
+                    1 => self.describe_ports(),
+                    count => format!(
+                        "{count} copies have run at once. If one passes alone, they share fixtures, or their requests race"
+                    ),
+                };
+                return Err(format!("the suite fails: {failure}\n{advice}").into());
+            }
+            match copy.error {
+                _ if suite.rules.is_plain => {
+                    return Err(format!("the suite fails: {failure}").into());
+                }
+                Some(error) => _ = run.excuse.get_or_insert(error),
+                None => raise(run, Alarm::WrongAnswer(index), format!("wrong answer: {failure}"))?,
+            }
+        }
+        Disturbance::calm(SETTLING_TIME).await;
+        let failed_check = self.run_checks(suite).await?;
+        let usual = config().guidance.recovery;
+        if let Some(again) = again.filter(|_| usual != Recovery::MeetsErrors) {
+            let (recovery, pass) = recover(suite, again, usual).await;
+            run.recovery = recovery;
+            if recovery > usual && run.faults.is_some() {
+                let error = pass.error.map_or_default(|error| format!("{error}; "));
+                raise(
+                    run,
+                    Alarm::NoRecovery,
+                    format!("no recovery: {error}{}", pass.failure.unwrap_or_default()),
+                )?;
+            }
+        }
+        failed_check.map_or(Ok(()), |failure| {
+            raise(run, Alarm::FailedCheck, format!("a check fails: {failure}"))
+        })
+    }
+
+    /// Returns the first failure that lasts.
+    async fn run_checks(&self, Suite { checks, rules, .. }: &Suite) -> Result<Option<String>> {
+        let Some(first) = checks.first() else { return Ok(None) };
+        let gateway =
+            Gateway::start((&format!("{HOST}-check"), None), rules, self.ports_of(first).await?)
+                .await;
+        gateway.open();
+        let (end, mut pause) = (world().now() + rules.patience(), Duration::from_secs(1));
+        for check in checks {
+            while let Some(failure) = gateway.run(check).await.failure {
+                let Some(left) = end.checked_sub(world().now()).filter(|it| !it.is_zero()) else {
+                    return Ok(Some(failure));
+                };
+                sleep(pause.min(left)).await;
+                pause *= 8;
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Runs the suite until it does as well as `usual`, and returns the last pass.
+async fn recover(
+    suite: &Suite,
+    first: Held<impl Future<Output = Pass>>,
+    usual: Recovery,
+) -> (Recovery, Pass) {
+    let grade = |pass: &Pass| match (&pass.failure, &pass.error) {
+        (None, _) => Recovery::Passes,
+        (Some(_), None) => Recovery::FailsWithoutErrors,
+        (Some(_), Some(_)) => Recovery::MeetsErrors,
+    };
+    report().detail("the suite runs again".to_owned());
+    let gateway = first.gateway.clone();
+    let mut pass = first.finish().await;
+    for _ in 1..PASSES[usize::from(matches!(config().guidance.role, Role::Patient))] {
+        if grade(&pass) <= usual {
+            break;
+        }
+        Disturbance::calm(suite.rules.patience()).await;
+        report().detail("the suite has failed, and runs again".to_owned());
+        pass = gateway.run(&suite.program).await;
+    }
+    (grade(&pass), pass)
+}
+
+/// Records an alarm, and fails if that is the run's role.
+fn raise(run: &mut SuiteRun, alarm: Alarm, message: String) -> Result {
+    run.alarms.push(alarm);
+    match config().guidance.role {
+        Role::Alone => {}
+        Role::Confirmed(confirmed) if confirmed == alarm => {}
+        _ => return Ok(()),
+    }
+    run.raised = Some(alarm);
+    Err(message.into())
+}
+
+/// In an imitation, this slows the suite's clock as the faults did.
+async fn imitate_faults() {
+    if let Role::Imitation { of: SuiteRun { faults: Some(time), .. }, .. } = &config().guidance.role
+    {
+        sleep(time.start.saturating_sub(world().now())).await;
+        let _fault = Lasting::begin(None);
+        sleep(time.end - time.start).await;
+    }
+    std::future::pending().await
+}

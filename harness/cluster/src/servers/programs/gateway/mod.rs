@@ -1,0 +1,274 @@
+//! Stands between an unchanged test suite and a stack. It shields the suite from faults where that is safe, and notes
+//! the errors that reach it all the same.
+//!
+//! A gateway runs on the suite's host. It listens on the published ports, and takes the suite's connections to the
+//! services' own addresses too. `http` repeats requests, `relay` passes on other protocols, and `pace` is the suite's clock.
+//! `log` has what the suite has experienced.
+
+mod http;
+mod log;
+pub(super) mod pace;
+mod relay;
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::spawn_local;
+use tokio::time::sleep;
+
+use self::log::Log;
+use super::Program;
+use super::driver::{self, Purpose};
+use super::drives::programs;
+use super::stack::listeners_of;
+use crate::hosts::clients;
+use crate::hosts::launch::{erase, start_host};
+use crate::model::error::Result;
+use crate::model::suite::{Pass, Role};
+use crate::state::disturbance::{Disturbance, disturbance};
+use crate::state::{config, world};
+
+/// How many times longer a [patient run](Role::Patient) waits.
+const PATIENCE: u32 = 10;
+const FIRST_BACKOFF: Duration = Duration::from_millis(250);
+/// A pool can find a dead connection long after a fault, so this many repeats are always allowed.
+const REPEATS_MIN: u32 = 3;
+/// The ports for the services' own addresses start here, below those that clients get.
+const PRIVATE_PORTS: u16 = 20_000;
+/// The head of a request is seldom longer, and its first line is enough.
+const PEEKED_BYTES: usize = 8192;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Rules {
+    /// Whether it only forwards bytes.
+    pub is_plain: bool,
+    /// Patterns for `METHOD PATH`, and whether they are safe to repeat. The last one that matches counts.
+    pub repeats: Vec<(String, bool)>,
+    /// How long the services may take to recover from a fault.
+    pub recovery_time: Duration,
+    /// How long a command may run after that.
+    pub timeout: Duration,
+}
+
+impl Rules {
+    /// Returns the time for a recovery in this run.
+    pub fn patience(&self) -> Duration {
+        let is_patient = matches!(config().guidance.role, Role::Patient);
+        self.recovery_time * if is_patient { PATIENCE } else { 1 }
+    }
+}
+
+/// The port of a service.
+#[derive(Clone)]
+pub(crate) struct Destination {
+    pub name: String,
+    pub address: SocketAddr,
+}
+
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Gate {
+    Unbound,
+    Closed,
+    /// A command waits with its first connection.
+    Called,
+    Open,
+}
+
+pub(crate) struct Gateway {
+    host: String,
+    /// Which copy of the suite it serves, if that runs under faults.
+    copy: Option<usize>,
+    rules: Rules,
+    /// By the port on which it listens.
+    destinations: BTreeMap<u16, Destination>,
+    gate: watch::Sender<Gate>,
+    log: Log,
+}
+
+impl Gateway {
+    /// Adds a host with a closed gateway.
+    pub async fn start(
+        (host, copy): (&str, Option<usize>),
+        rules: &Rules,
+        mut destinations: BTreeMap<u16, Destination>,
+    ) -> Rc<Self> {
+        let free = Vec::from_iter(
+            (PRIVATE_PORTS..).take(1000).filter(|it| !destinations.contains_key(it)),
+        );
+        let listeners =
+            Vec::from_iter(programs().hosts.borrow().keys().flat_map(|host| listeners_of(host)));
+        destinations.extend(free.into_iter().zip(listeners));
+        let gateway = Rc::new(Gateway {
+            host: host.to_owned(),
+            copy,
+            rules: rules.clone(),
+            destinations,
+            gate: watch::Sender::new(Gate::Unbound),
+            log: Log::default(),
+        });
+        let own = gateway.clone();
+        start_host(host, "", erase(async move |_| own.listen().await));
+        programs().gateways.borrow_mut().insert(host.to_owned(), gateway.clone());
+        gateway.reach(Gate::Closed).await;
+        gateway
+    }
+
+    /// Waits until a command has connected.
+    pub async fn called(&self) {
+        self.reach(Gate::Called).await;
+    }
+
+    pub fn open(&self) {
+        self.gate.send_replace(Gate::Open);
+    }
+
+    async fn reach(&self, state: Gate) {
+        _ = self.gate.subscribe().wait_for(|gate| *gate >= state).await;
+    }
+
+    /// Starts a command on its host at once.
+    pub fn run(self: &Rc<Self>, program: &Program) -> impl Future<Output = Pass> + use<> {
+        let (own, program) = (self.clone(), program.clone());
+        let client = clients::start(&self.host, async move |env| {
+            let Rules { timeout, .. } = own.rules;
+            let limit = async {
+                if tokio::time::timeout(timeout, own.called()).await.is_err() {
+                    return "has neither connected nor ended";
+                }
+                own.reach(Gate::Open).await;
+                sleep(timeout).await;
+                Disturbance::calm(own.rules.patience() + timeout).await;
+                "has not ended"
+            };
+            let failure = tokio::select! {
+                biased;
+                result = driver::run(&program, &env, Purpose::Suite(&own)) => {
+                    result.err().map(|error| error.message().to_owned())
+                }
+                problem = limit => Some(format!(
+                    "{} {problem} within {timeout:?} of virtual time; see `Suite::timeout`",
+                    program.command.name
+                )),
+            };
+            let first_start = disturbance().borrow().first_start().unwrap_or(Duration::MAX);
+            Ok(Pass { failure, ..own.log.take(own.copy.map_or(Duration::ZERO, |_| first_start)) })
+        });
+        async { client.wait().await.expect("no fault reaches its host") }
+    }
+
+    /// Returns where a command's connection to another host goes instead.
+    pub(super) fn route(&self, to: SocketAddr) -> Option<SocketAddr> {
+        let own = world().ip(&self.host);
+        if to.ip().is_loopback() || to.ip() == own {
+            return None;
+        }
+        let port = self.destinations.iter().find(|(_, it)| it.address == to).map(|(port, _)| *port);
+        if port.is_none() {
+            let to = Destination { name: to.to_string(), address: to };
+            // Nothing tells when it ends.
+            std::mem::forget(self.log.connection(&to, Some("has bypassed the gateway")));
+        }
+        Some(SocketAddr::new(own, port?))
+    }
+
+    /// Returns the pass that this run imitates, and whether its failed writes reach the service.
+    fn script<T>(&self, read: impl FnOnce(&Pass, bool) -> Option<T>) -> Option<T> {
+        let Role::Imitation { of, failed_writes_count } = &config().guidance.role else {
+            return None;
+        };
+        read(&of.copies[self.copy?], *failed_writes_count)
+    }
+
+    async fn listen(self: &Rc<Self>) -> Result {
+        let mut listeners = Vec::new();
+        for (port, to) in &self.destinations {
+            listeners.push((TcpListener::bind((Ipv4Addr::UNSPECIFIED, *port)).await?, to));
+        }
+        self.gate.send_replace(Gate::Closed);
+        let accept = async |(listener, to): &(TcpListener, &Destination)| -> Result {
+            loop {
+                spawn_local(self.clone().serve(listener.accept().await?.0, (*to).clone()));
+            }
+        };
+        try_join_all(listeners.iter().map(accept)).await.map(drop)
+    }
+
+    async fn serve(self: Rc<Self>, mut client: TcpStream, to: Destination) -> io::Result<()> {
+        self.gate.send_if_modified(|gate| {
+            *gate == Gate::Closed && std::mem::replace(gate, Gate::Called) != *gate
+        });
+        self.reach(Gate::Open).await;
+        client.set_nodelay(true)?;
+        if self.rules.is_plain {
+            let result = async {
+                tokio::io::copy_bidirectional(&mut client, &mut connect(&to).await?).await
+            };
+            return result.await.map(drop).or_else(|_| client.set_zero_linger());
+        }
+        let began = world().now();
+        let server = self.connect(&to).await?;
+        let (mut first, mut greeting) = (vec![0; PEEKED_BYTES], [0]);
+        let waited = world().now() - began;
+        let is_http = tokio::select! {
+            biased;
+            count = client.peek(&mut first) => http::is_request(&first[..count?]),
+            _ = server.peek(&mut greeting) => false,
+        };
+        if is_http {
+            http::serve(&self, (client, server), to, waited).await;
+        } else {
+            relay::relay(&self, client, server, &to).await;
+        }
+        Ok(())
+    }
+
+    /// Whatever has not arrived is safe to repeat.
+    async fn connect(&self, to: &Destination) -> io::Result<TcpStream> {
+        let entry = self.log.connection(to, Some("has not been accepted"));
+        let mut repeats = 0;
+        loop {
+            match self.in_time(connect(to)).await {
+                Err(_) if self.wait_to_repeat(repeats).await => repeats += 1,
+                result => return result.inspect(|_| entry.update(|it| it.awaited = None)),
+            }
+        }
+    }
+
+    /// Ends an attempt that a fault has left without an answer, as a host that has lost its power does.
+    async fn in_time<T>(&self, attempt: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let began = world().now();
+        let overdue = async {
+            _ = disturbance().subscribe().wait_for(|it| it.ended > 0 && it.last_end >= began).await;
+            Disturbance::calm(self.rules.patience() / 2).await;
+        };
+        tokio::select! {
+            biased;
+            result = attempt => result,
+            () = overdue => Err(ErrorKind::TimedOut.into()),
+        }
+    }
+
+    /// Returns whether a failed attempt may be repeated. That waits for the end of the faults, because the first
+    /// attempt could otherwise take effect after later writes, which no service can prevent.
+    async fn wait_to_repeat(&self, repeats: u32) -> bool {
+        let calm = disturbance().borrow().calm_at(self.rules.patience());
+        if calm.is_zero() || (repeats >= REPEATS_MIN && world().now() >= calm) {
+            return false;
+        }
+        Disturbance::calm(Duration::ZERO).await;
+        world().deliver_delayed();
+        sleep(FIRST_BACKOFF * 2u32.pow(repeats.min(7))).await;
+        true
+    }
+}
+
+async fn connect(to: &Destination) -> io::Result<TcpStream> {
+    let server = TcpStream::connect(to.address).await?;
+    server.set_nodelay(true).map(|()| server)
+}
