@@ -124,9 +124,15 @@ impl Supervisor {
     /// The program cannot go on in virtual time. The owner has got what it wrote before.
     pub async fn run(&mut self, env: &Env, owner: &mut impl Owner) -> Result<Ending, Error> {
         let host = self.host.clone();
+        let host_ends = async {
+            match host {
+                Some(host) => host.ended().await,
+                None => pending().await,
+            }
+        };
         tokio::select! {
             biased;
-            Some(()) = async { Some(host?.ended().await) } => {
+            () = host_ends => {
                 Ok(Ending { is_asked: true, ..self.end(Exit::Signal(libc::SIGKILL), owner) })
             }
             exit = self.drive(env, owner) => Ok(self.end(exit?, owner)),

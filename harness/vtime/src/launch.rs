@@ -178,7 +178,7 @@ impl Launch {
 
     /// As [`Launch::root`], in a container that runs. The program sees the processes of that container, and ends with it.
     pub fn inside(&mut self, container: Interior, program: PathBuf) -> &mut Self {
-        self.site = Some((Site::Running(container), program));
+        self.site = Some((Site::Running(Box::new(container)), program));
         self
     }
 

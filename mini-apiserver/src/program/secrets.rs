@@ -98,6 +98,10 @@ fn write(path: &Path, text: &str, user: u32) -> io::Result<()> {
 struct KubectlLock(Option<PathBuf>);
 
 impl KubectlLock {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "it waits for a real kubectl, before any server starts"
+    )]
     fn take(kubeconfig: &Path) -> io::Result<Self> {
         const ATTEMPTS: usize = 40;
         const INTERVAL: Duration = Duration::from_millis(50);

@@ -160,8 +160,10 @@ fn damaged_or_missing_image_is_an_error_that_says_so() {
         (Path::new("./none.tar"), "the image ./none.tar does not exist"),
         (Path::new("acme/api:2"), "run `docker pull acme/api:2`, or save it as"),
     ] {
-        let failure =
-            sim().try_run(async |sim| Ok(sim.program("app", Program::image(image)).await));
+        let failure = sim().try_run(async |sim| {
+            sim.program("app", Program::image(image)).await;
+            Ok(())
+        });
         assert_contains(failure.unwrap_err().message, expected);
     }
 }

@@ -52,7 +52,7 @@ impl Interior {
 pub(crate) enum Site {
     /// A new one, with the numbers of its user and its group unless they are ours.
     New(Arc<Root>, Option<[u32; 2]>),
-    Running(Interior),
+    Running(Box<Interior>),
 }
 
 impl Site {

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    #[expect(clippy::disallowed_methods, clippy::zombie_processes, reason = "the wait reaps it")]
+    #[expect(clippy::zombie_processes, reason = "the wait reaps it")]
     fn wait_ends_if_a_thread_never_stops_or_is_killed() {
         let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
         let tracee = Tracee(child.id() as i32);

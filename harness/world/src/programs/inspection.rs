@@ -107,7 +107,7 @@ impl Programs {
         let (programs, world, (sender, result)) = (self.clone(), self.0.world, oneshot::channel());
         world.start(machine, "exec", move |env| async move {
             let ending = programs.spawn(&env, &spec).await.run(&env, &mut Unattended).await;
-            let exit = ending.map(|ending| Some(ending.exit).filter(|_| !ending.is_asked));
+            let exit = ending.map(|ending| (!ending.is_asked).then_some(ending.exit));
             let _ = sender.send(exit.map_err(|error| error.to_string()));
             Ok(())
         });

@@ -153,7 +153,8 @@ fn exit_is_excused_only_soon_after_a_failed_call_or_on_a_broken_disk() {
         let is_balanced = Cell::new(true);
         let transfer = |_: &str| {
             assert!(is_balanced.get(), "money has vanished");
-            Ok(is_balanced.set(fs::write("journal", "10").is_ok()))
+            is_balanced.set(fs::write("journal", "10").is_ok());
+            Ok(())
         };
         serve_with(transfer, String::new);
     }

@@ -120,7 +120,8 @@ fn reset_reaches_a_connection_that_was_just_made() {
     fn main() -> std::io::Result<()> {
         let mut server = TcpStream::connect("redis:6379")?;
         let _ready = TcpListener::bind("0.0.0.0:8080")?;
-        Ok(println!("read: {:?}", server.read(&mut [0]).map_err(|error| error.kind())))
+        println!("read: {:?}", server.read(&mut [0]).map_err(|error| error.kind()));
+        Ok(())
     }
     require!(REDIS);
     let run =

@@ -17,11 +17,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
-use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use super::relay::relay;
-use super::{Destination, Gateway};
+use super::{Destination, Gateway, spawn};
 use crate::model::message::hide;
 use crate::state::disturbance::{Lasting, disturbance};
 use crate::state::report::report;
@@ -60,7 +59,7 @@ async fn handshake(server: TcpStream) -> io::Result<SendRequest<Full<Bytes>>> {
     let mut builder = hyper::client::conn::http1::Builder::new();
     let handshake = builder.preserve_header_case(true).handshake(TokioIo::new(server));
     let (sender, connection) = handshake.await.map_err(io::Error::other)?;
-    spawn_local(connection.with_upgrades());
+    spawn(connection.with_upgrades());
     Ok(sender)
 }
 
@@ -119,7 +118,7 @@ impl Proxy {
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             let (gateway, to, server) =
                 (self.gateway.clone(), self.to.clone(), hyper::upgrade::on(&mut response));
-            spawn_local(async move {
+            spawn(async move {
                 relay(&gateway, TokioIo::new(upgrade.await?), TokioIo::new(server.await?), &to)
                     .await;
                 hyper::Result::Ok(())

@@ -19,7 +19,6 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 use self::log::Log;
@@ -43,6 +42,15 @@ const REPEATS_MIN: u32 = 3;
 const PRIVATE_PORTS: u16 = 20_000;
 /// The head of a request is seldom longer, and its first line is enough.
 const PEEKED_BYTES: usize = 8192;
+
+/// Starts a task of a gateway.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "it is not `Send`, and stops with the gateway's own host"
+)]
+fn spawn(task: impl Future + 'static) {
+    tokio::task::spawn_local(task);
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Rules {
@@ -193,7 +201,7 @@ impl Gateway {
         self.gate.send_replace(Gate::Closed);
         let accept = async |(listener, to): &(TcpListener, &Destination)| -> Result {
             loop {
-                spawn_local(self.clone().serve(listener.accept().await?.0, (*to).clone()));
+                spawn(self.clone().serve(listener.accept().await?.0, (*to).clone()));
             }
         };
         try_join_all(listeners.iter().map(accept)).await.map(drop)
