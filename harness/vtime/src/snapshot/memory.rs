@@ -22,6 +22,8 @@ use crate::task::read;
 const PAGE: usize = 4096;
 /// Saving shared memory allocates all of it for a moment.
 const SHARED_MAX: u64 = 2 << 30;
+/// After this many System V segments, Linux reuses free slots, with other IDs (`ipc_min_cycle`).
+const CONSECUTIVE_IDS: u64 = 64;
 /// A flag in `smaps`, with the advice that sets it and the advice that clears it.
 const MARKS: [(&str, i32, i32); 2] = [
     ("dc", libc::MADV_DONTFORK, libc::MADV_DOFORK),
@@ -241,6 +243,7 @@ impl Pages {
 
 /// A System V shared memory segment, apart from its content.
 pub(super) struct Segment {
+    id: u64,
     key: i32,
     size: u64,
     permissions: u64,
@@ -249,24 +252,36 @@ pub(super) struct Segment {
 impl Segment {
     /// Reads `/proc/sysvipc/shm`.
     pub fn parse_all(table: &str) -> Result<Vec<Self>> {
-        let parse = |(index, line): (usize, &str)| {
+        let parse = |line: &str| {
             let [key, id, permissions, size, _, _, users, ..] =
                 Vec::from_iter(line.split_whitespace())[..]
             else {
                 return None;
             };
             let permissions = u64::from_str_radix(permissions, 8).ok()?;
-            // A new namespace numbers its segments from zero, and only an attached one can be read.
-            (id.parse() == Ok(index) && permissions <= 0o777 && users != "0").then_some(())?;
-            Some(Segment { key: key.parse().ok()?, size: size.parse().ok()?, permissions })
+            let id = id.parse().ok().filter(|id| *id < CONSECUTIVE_IDS)?;
+            // Only an attached one can be read.
+            (permissions <= 0o777 && users != "0").then_some(())?;
+            Some(Segment { id, key: key.parse().ok()?, size: size.parse().ok()?, permissions })
         };
-        let segments = table.lines().skip(1).enumerate().map(parse).collect::<Option<_>>();
-        segments.map_or_else(|| refuse("has removed or detached a System V segment"), Ok)
+        let segments = table.lines().skip(1).map(parse).collect::<Option<_>>();
+        segments.map_or_else(
+            || refuse("has a removed or detached System V segment, or has created over 64"),
+            Ok,
+        )
     }
 
-    pub fn create(&self, batch: &mut Batch<'_>) {
-        let flags = libc::IPC_CREAT as u64 | self.permissions;
-        batch.call(Sysno::shmget, &[self.key as u64, self.size, flags]);
+    /// Creates them with their IDs in a new namespace, which numbers its segments from zero.
+    pub fn create_all(segments: &[Self], batch: &mut Batch<'_>) {
+        let mut next = 0;
+        for Segment { id, key, size, permissions } in segments {
+            for skipped in next..*id {
+                batch.call(Sysno::shmget, &[libc::IPC_PRIVATE as u64, 1, 0o600]);
+                batch.call(Sysno::shmctl, &[skipped, libc::IPC_RMID as u64, 0]);
+            }
+            batch.call(Sysno::shmget, &[*key as u64, *size, libc::IPC_CREAT as u64 | permissions]);
+            next = id + 1;
+        }
     }
 }
 

@@ -202,7 +202,7 @@ impl Program {
         let (leader, others) = process.threads.split_first().expect("a process has a thread");
         let mut batch = fork.batch();
         if leader.number == 1 {
-            self.segments.iter().for_each(|segment| segment.create(&mut batch));
+            Segment::create_all(&self.segments, &mut batch);
         }
         // A process can only inherit a session. So one with several members stays that of the templates.
         let members = self.processes.iter().filter(|other| other.session == process.session);

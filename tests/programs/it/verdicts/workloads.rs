@@ -35,7 +35,7 @@ fn workload_whose_writes_all_fail_is_inconclusive_whatever_their_type() {
         let result = sim().try_run(async |sim| {
             let operations = (0..12).flat_map(|key| [new(key, Op::Put(key)), new(key, Op::Get)]);
             let call = async |op: &T| if is_write(op) { Err("500".into()) } else { Ok(()) };
-            sim.workload(2, operations, call).await;
+            drop(sim.workload(2, operations, call).await);
             Ok(())
         });
         result.unwrap_err().message

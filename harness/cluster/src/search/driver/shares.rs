@@ -49,6 +49,8 @@ const SHARES: [(Stage, usize); 12] = [
 
 /// The share of variations if no fault is possible, because they are then all that the search can try.
 pub(super) const ONLY_VARIATIONS: usize = 20;
+/// Each variation has to boot real programs again, so the others wait until the faults have had their time.
+pub(super) const EARLY_COLD_VARIATIONS: usize = 2;
 /// The faults of one input get at least this many runs, which lets each stage have some.
 pub(super) const RUNS_PER_BASELINE: usize = 80;
 /// Fewer runs than this all go to faults, or the search would inject none.

@@ -12,7 +12,9 @@ use super::budget::{Budget, Split, share};
 use super::plan::inputs::{self, Baseline};
 use super::plan::singles::Singles;
 use super::plan::{Passed, Plan, combinations, random, timeouts};
-use super::shares::{ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET};
+use super::shares::{
+    EARLY_COLD_VARIATIONS, ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET,
+};
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
 use super::trial::{Deadline, Executor, Fingerprint, Status, Symptom, Trial, Verdict};
@@ -245,8 +247,14 @@ impl Searcher<'_> {
         let has_points = !first.trace.points.is_empty();
         let share = if has_points { Stage::Variations.percent() } else { ONLY_VARIATIONS };
         let count = self.share_without_faults(share);
-        let variations = random::variations(&first.schedule, self.task.seed, count);
-        self.outcome.summary.variations = self.run_in_turns(variations)?;
+        let mut variations = random::variations(&first.schedule, self.task.seed, count);
+        self.budget.spend(&mut variations, Split::InTurns);
+        let is_slow = has_points && first.trace.beginning.is_some();
+        let (early, late) = variations.split_at(match is_slow {
+            true => variations.len().min(EARLY_COLD_VARIATIONS),
+            false => variations.len(),
+        });
+        self.outcome.summary.variations = self.run(early, Detail::RESULT)?.len();
         if has_points {
             let mut rest = self.budget.split_off(1);
             for (index, baseline) in baselines.iter().enumerate() {
@@ -255,6 +263,7 @@ impl Searcher<'_> {
                 self.inject(baseline)?;
             }
         }
+        self.outcome.summary.variations += self.run(late, Detail::RESULT)?.len();
         Continue(())
     }
 

@@ -86,7 +86,7 @@ impl<'a> Plan<'a> {
             return Err(format!("--ready: there is no --program {name:?}"));
         }
         let compose = compose(settings, programs.is_empty())?;
-        if settings.command.is_empty() {
+        if settings.command.iter().all(|word| word.trim().is_empty()) {
             return Err(
                 "name the suite after `--`, as in `anatomy search -- pytest tests/e2e`".to_owned()
             );
