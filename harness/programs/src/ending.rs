@@ -8,8 +8,10 @@ use crate::crashes::{Crash, Panic};
 use crate::log::{Line, Log};
 
 /// What test runners print in the line that names a failed test, and then what other commands print about a failure.
-const FAILURE_MARKS: [&[&str]; 2] = [
+const FAILURE_MARKS: [&[&str]; 3] = [
     &["FAILED ", "FAIL: ", "ERROR: test", "not ok ", "✖ ", "✕ ", "✗ ", "● ", " FAIL ", "Failure:"],
+    // pytest, also for an error in a fixture.
+    &["E   "],
     &["Assert", "assert", "FAIL", "Error", "expected"],
 ];
 const QUOTED_TEST_LINES: usize = 25;

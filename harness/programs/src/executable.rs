@@ -156,6 +156,16 @@ impl<'a> Executable<'a> {
     /// # Errors
     /// A needed path is below one that each container has for itself.
     pub fn new_root(&self, machine: &Machine, hosts: &str) -> io::Result<Root> {
+        let root = self.fitting_root(machine, hosts)?;
+        // A project's directory also has its libraries. Once they are mapped, a snapshot could not undo the overlay's copy
+        // of that directory, which its first new file causes. Without a layer, it stays read-only.
+        if self.needed.contains(&self.directory) {
+            _ = root.create_folder(&self.directory);
+        }
+        Ok(root)
+    }
+
+    fn fitting_root(&self, machine: &Machine, hosts: &str) -> io::Result<Root> {
         let root = machine.root(&base(&[])?, hosts)?;
         if self.is_in(&root) {
             return Ok(root);

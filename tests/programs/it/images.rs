@@ -67,6 +67,30 @@ fn entry_point_can_change_owners_and_become_another_user() {
 }
 
 #[test]
+fn no_mount_reaches_the_files_of_this_machine() {
+    require_images!();
+    let outside = tempfile::tempdir().unwrap();
+    fs::write(outside.path().join("canary"), "").unwrap();
+    let (inside, above) = (outside.path().display(), "/..".repeat(20));
+    let image = || Program::image("redis");
+    for (program, expected) in [
+        (image().volume(format!("{above}{inside}")), ""),
+        (image().volume(format!("/data{above}{inside}/new")), "new"),
+        (image().file(format!("{above}{inside}/file"), "x"), "file"),
+    ] {
+        assert_eq!(in_image(program, &format!("ls {inside}")), expected);
+    }
+    // `/var/run` is a link to `/run`.
+    let linked = image().volume("/var").file("/var/run/file", "x");
+    let failure = sim().try_run(async |sim| {
+        sim.program("app", linked.clone()).await;
+        Ok(())
+    });
+    assert_contains(failure.unwrap_err().message, "behind a symbolic link");
+    assert_eq!(outside.path().read_dir().unwrap().count(), 1);
+}
+
+#[test]
 fn power_loss_reaches_a_volume_and_the_image_stays_as_it_was() {
     require_images!();
     let run = sim().schedule("no faults").run(async |sim| {

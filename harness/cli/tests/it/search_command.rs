@@ -101,6 +101,8 @@ fn wrong_use_has_status_2_and_names_its_cause() {
         ("--postgres db=none.sql -- true", "none.sql"),
         ("--redis a --prepare a=true -- true", "there is no --postgres"),
         ("--compose none.yaml -- true", "none.yaml"),
+        ("--compose none.yaml --images none -- true", "none is not a directory"),
+        ("--program a=true -- ''", "name the suite after `--`"),
     ] {
         directory.run(&format!("anatomy search {options}"), 2, &[expected]);
     }
@@ -337,4 +339,15 @@ fn suite_runs_in_the_image_of_a_compose_service() {
         0,
         &["repeated request: 1; excused: 0"],
     );
+}
+
+#[test]
+fn results_hide_the_secrets_of_the_command_line() {
+    let Some(project) = Project::new("get key; exit 1") else { return };
+    let line = "anatomy search --program 'api=API_TOKEN=hunter2 python3 store.py' --env DB=postgres://u:hunter2@db/x \
+                --replay 'no faults' --json r.json --junit r.xml -- sh suite.sh '{\"password\": \"hunter2\"}'";
+    let text = project.run(line, 1, &["postgres://u:***@db/x", "# replace each *** by its secret"]);
+    for text in [text, project.read("r.json"), project.read("r.xml")] {
+        assert!(!text.contains("hunter2"), "{text}");
+    }
 }

@@ -182,7 +182,7 @@ pub fn exempt<T>(f: impl FnOnce() -> T) -> T {
     let result = f();
     set_exempt(false);
     // The time so far does not count for the rest of the poll.
-    switch_to(crate::state::current::process());
+    with_watched(|watched| watched.progress.polls.fetch_add(1, Relaxed));
     result
 }
 

@@ -182,7 +182,7 @@ impl Files {
         for (overlay, path) in renamed.iter().filter_map(|path| locate(&self.overlays, path)) {
             if overlay.pinned.iter().any(|pinned| pinned.starts_with(path)) {
                 return refuse(format!(
-                    "writes to {}, which also has code that it has loaded; write below /data or /tmp",
+                    "is the first to change a file below {}, which also has code that it has loaded; write below /data or its working directory",
                     overlay.point.join(path).display()
                 ));
             }

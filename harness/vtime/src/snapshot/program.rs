@@ -209,7 +209,13 @@ impl Program {
         if process.session == leader.number && members.count() == 1 {
             batch.call(Sysno::setsid, &[]);
         } else {
-            batch.call(Sysno::setpgid, &[0, process.group as u64]);
+            // Only its leader can found a group. If that has ended, as after a daemon's start, the oldest member does.
+            let oldest = self.processes.iter().find(|other| other.group == process.group);
+            let founder = oldest.map(|it| it.threads[0].number).filter(|_| {
+                process.group != 0
+                    && self.processes.iter().all(|it| it.threads[0].number != process.group)
+            });
+            batch.call(Sysno::setpgid, &[0, founder.unwrap_or(process.group) as u64]);
         }
         batch.call(Sysno::prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, process.is_subreaper]);
         if process.parent.is_some() {

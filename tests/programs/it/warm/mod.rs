@@ -77,6 +77,34 @@ fn copy_of_a_grandchild_has_its_listeners_watches_and_children() {
     });
 }
 
+#[test]
+fn program_starts_warm_after_a_daemon_or_a_removed_segment_and_in_its_project() {
+    require!(PYTHON, "setsid", "ipcmk");
+    let project = tempfile::tempdir().unwrap();
+    std::fs::copy(which("sleep"), project.path().join("sleep")).unwrap();
+    let serve = "import ctypes, sys; sys.path.append('/data'); from server import serve
+c = ctypes.CDLL(None); c.shmat(c.shmget(0, 4096, 0o600), None, 0)
+serve({'use': lambda _: open('new', 'a').write('x')})";
+    verify(|| {
+        for before in [
+            "setsid sh -c 'sleep 1000 & sleep 1000 &'",
+            "ipcmk -M 1; ipcmk -M 1; ipcrm -a",
+            "./sleep 1000 & sleep 1",
+        ] {
+            let script = format!("{before}; exec {} -S -c \"$0\"", which(PYTHON).display());
+            let program = Program::new("sh")
+                .args(["-c", &script, serve])
+                .file("server.py", include_str!("server.py"));
+            let search = sim().budget(6).search(async |sim| {
+                sim.program("app", program.clone().current_dir(project.path())).await;
+                sim.chaos("app", &[Chaos::Pause]);
+                note_response(sim, "/use/once").await
+            });
+            assert_warm(&search, 3);
+        }
+    });
+}
+
 fn which(name: &str) -> std::path::PathBuf {
     let path = std::env::var_os("PATH").unwrap();
     std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.exists()).unwrap()

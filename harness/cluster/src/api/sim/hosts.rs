@@ -20,6 +20,8 @@ use crate::servers::programs::{
     Program,
     host::{self, Starting},
 };
+#[cfg(feature = "images")]
+use crate::servers::programs::{compose::Compose, stack::Stack};
 use crate::state::directory::directory;
 
 /// # Hosts
@@ -209,7 +211,7 @@ impl Sim {
     /// # Errors
     /// The file has a key that cannot be simulated, an image is missing, or a service does not start.
     #[cfg(feature = "images")]
-    pub async fn compose(self, file: impl Into<crate::Compose>) -> Result<crate::Stack> {
+    pub async fn compose(self, file: impl Into<Compose>) -> Result<Stack> {
         crate::servers::programs::compose::start(file.into()).await
     }
 

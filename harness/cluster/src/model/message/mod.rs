@@ -16,7 +16,8 @@ mod words;
 pub(crate) use self::http::UNAVAILABLE;
 pub(crate) use self::postgres::{cancellation, termination};
 pub(crate) use self::replaceable::Execution;
-pub(crate) use self::secrets::{hide, hide_bytes};
+pub use self::secrets::hide;
+pub(crate) use self::secrets::hide_bytes;
 pub(crate) use self::words::{contains, head, readable_text, stable_words, words};
 
 /// What one write to a connection says.

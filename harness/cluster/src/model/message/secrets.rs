@@ -30,7 +30,9 @@ pub(super) fn show(text: &str, length: usize) -> String {
     shorten(&hide(&shorten(text, length + LOOKAHEAD)), length)
 }
 
-pub(crate) fn hide(text: &str) -> String {
+/// Replaces the credentials in a text by `***`.
+#[cfg_attr(not(feature = "images"), expect(unreachable_pub, reason = "only the command needs it"))]
+pub fn hide(text: &str) -> String {
     String::from_utf8(hide_bytes(text.as_bytes())).expect("it cuts only beside ASCII")
 }
 

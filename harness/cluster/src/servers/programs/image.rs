@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -191,9 +191,7 @@ impl Contained {
             is_read_only: false,
         });
         let mut mounts = Vec::from_iter(own.chain(self.mounts.iter().cloned()));
-        mounts
-            .iter_mut()
-            .for_each(|it| it.path = image.directory.join(&it.path).components().collect());
+        mounts.iter_mut().for_each(|it| it.path = clean(&image.directory.join(&it.path)));
         // Of two mounts at one path, the later one counts.
         mounts.reverse();
         mounts.sort_by(|one, other| one.path.cmp(&other.path));
@@ -218,6 +216,15 @@ impl Contained {
     }
 }
 
+/// Removes each `..` from an absolute path, as Docker does. On a disk, it would lead to the files of this machine.
+fn clean(path: &Path) -> PathBuf {
+    let mut cleaned = PathBuf::from("/");
+    for part in path.components() {
+        if part == Component::ParentDir { _ = cleaned.pop() } else { cleaned.push(part) }
+    }
+    cleaned
+}
+
 impl Mount {
     /// Returns its place on its disk.
     fn part(&self) -> &Path {
@@ -228,6 +235,10 @@ impl Mount {
     fn add(&self, root: &mut Root, disk: &Disk, is_covered: bool) -> io::Result<bool> {
         let Mount { path, source, is_read_only } = self;
         let place = disk.path().join(self.part());
+        // This process would follow such a link to the files of this machine.
+        if place.ancestors().take(self.part().components().count()).any(Path::is_symlink) {
+            return Err(io::Error::other("it lies behind a symbolic link in another volume"));
+        }
         let write = |content: &[u8], mode| {
             fs::create_dir_all(place.parent().expect("it is on the disk"))?;
             fs::write(&place, content)

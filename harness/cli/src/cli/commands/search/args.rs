@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anatomy::sim::Chaos;
-use anatomy::sim::command::KINDS;
+use anatomy::sim::command::{KINDS, hide};
 use clap::{ArgAction, Args, Command};
 use harness_scenario::escape;
 use harness_scenario::internal::reference::{Described, Value, field, json, table, text_or_list};
@@ -291,8 +291,12 @@ impl SearchArgs {
         }
         words.extend(["--replay".to_owned(), schedule.to_owned()]);
         words.extend((!self.settings.command.is_empty()).then(|| "--".to_owned()));
-        Vec::from_iter(words.iter().chain(&self.settings.command).map(|word| escape::shell(word)))
-            .join(" ")
+        words.extend(self.settings.command.iter().cloned());
+        let shown = Vec::from_iter(
+            words.iter().map(|word| if word == schedule { word.clone() } else { hide(word) }),
+        );
+        let remark = if shown == words { "" } else { " # replace each *** by its secret" };
+        Vec::from_iter(shown.iter().map(|word| escape::shell(word))).join(" ") + remark
     }
 }
 

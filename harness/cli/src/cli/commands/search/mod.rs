@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anatomy::internal::{Accepted, accept_for_search, accepted_for_search};
-use anatomy::sim::command::{Front, Options, Report, Searched, Status};
+use anatomy::sim::command::{Front, Options, Report, Searched, Status, hide};
 use anatomy::sim::{Builder, Chaos, Schedule};
 use harness_env::Lock;
 use harness_env::pattern::matches_pattern;
@@ -233,7 +233,7 @@ impl Search<'_> {
             None => self.print(&results.summary()),
         }
         let Settings { name, command, shard, json, junit, .. } = self.settings;
-        let name = name.clone().unwrap_or(command.join(" "))
+        let name = name.clone().unwrap_or(hide(&command.join(" ")))
             + &shard.map_or_default(|it| format!(", shard {it}"));
         for (option, path, text) in
             [("--json", json, results.json()), ("--junit", junit, results.junit(&name, seconds))]

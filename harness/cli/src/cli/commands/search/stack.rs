@@ -252,6 +252,9 @@ fn compose(settings: &Settings, is_needed: bool) -> Result<Option<Compose>, Stri
         None if settings.service.is_empty() => return Ok(None),
         None => return Err("--service needs --compose".to_owned()),
     };
+    if let Some(images) = settings.images.as_ref().filter(|it| !it.is_dir()) {
+        return Err(format!("--images: {} is not a directory", images.display()));
+    }
     let compose = settings.images.iter().fold(Compose::new(path), Compose::images);
     Ok(Some(settings.service.iter().fold(compose, |compose, name| compose.service(name))))
 }
