@@ -60,6 +60,9 @@ pub trait Owner: Send {
         wait
     }
 
+    /// Looks at the program before its threads run.
+    fn prepare(&mut self, _child: &mut Child) {}
+
     /// Looks at the program whenever all its threads wait. Returns whether that can have woken one of them.
     fn inspect(&mut self, _child: &mut Child, _rest: &Rest) -> impl Future<Output = bool> + Send {
         async { false }
@@ -153,6 +156,7 @@ impl Supervisor {
         loop {
             let wall = Duration::from_nanos(env.wall().0.try_into().unwrap_or(0));
             let clock = owner.clock(Clock { elapsed: world.now(), wall });
+            owner.prepare(&mut self.child);
             let (began, advanced) = (world.now(), self.child.advance(clock));
             let mut rest = advanced.inspect_err(|_| self.take_last_lines(owner))?;
             self.take(&mut rest, owner);

@@ -165,6 +165,18 @@ impl Call {
         matches!(self, write | writev | sendto | sendmsg | sendfile)
     }
 
+    /// Returns whether a thread can be [stalled](crate::stalls) before it. Before a wait, that would change little.
+    pub fn is_point(self) -> bool {
+        use Call::*;
+        self.receives()
+            || self.sends()
+            || self.is_about_files()
+            || matches!(
+                self,
+                open | openat | stat | lstat | newfstatat | statx | connect | flock | fcntl
+            )
+    }
+
     /// Returns whether the call changes the time of a file in another way than [`Call::sends`].
     fn changes_time(self) -> bool {
         use Call::*;

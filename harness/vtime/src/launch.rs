@@ -27,6 +27,7 @@ use crate::output::{self, Forward, Forwarding, Output};
 use crate::points::Points;
 use crate::python::Compiler;
 use crate::scheduler::{JOURNAL_VARIABLE, Journal, Scheduler, Settings};
+use crate::stalls::{PYTHON_FOLDER, Scanner, TWO_PROCESSORS};
 use crate::vdso::Patch;
 
 /// The `TMPDIR` of a program, in its private folder.
@@ -79,6 +80,7 @@ pub struct Launch {
     points: Points,
     recorder: Option<Recorder>,
     compiler: Option<Compiler>,
+    scanner: Option<Scanner>,
 }
 
 /// The standard input of a program without [`Launch::streams`].
@@ -120,6 +122,7 @@ impl Launch {
             label: None,
             recorder: None,
             compiler: None,
+            scanner: None,
             forward: None,
             permission_hint: None,
             is_shuffled: false,
@@ -292,6 +295,19 @@ impl Launch {
         self
     }
 
+    /// Lets the program be [watched](Child::watch). Call it after setting the variables. Its root needs
+    /// [`add_python_hook`](crate::add_python_hook).
+    pub fn stalls(&mut self, scanner: Scanner) -> &mut Self {
+        self.scanner = Some(scanner);
+        for (name, value) in TWO_PROCESSORS {
+            self.environment.entry(name.into()).or_insert(value.into());
+        }
+        let own = self.environment.get(OsStr::new("PYTHONPATH")).filter(|it| !it.is_empty());
+        let folders =
+            Vec::from_iter([OsStr::new(PYTHON_FOLDER)].into_iter().chain(own.map(|it| &**it)));
+        self.env("PYTHONPATH", folders.join(OsStr::new(":")))
+    }
+
     /// Sets the CPU time that the program may use without waiting. Default: 30 s.
     pub fn busy_limit(&mut self, limit: Duration) -> &mut Self {
         self.busy_limit = limit;
@@ -422,7 +438,7 @@ impl Launch {
                     .site
                     .as_ref()
                     .is_some_and(|(site, _)| site.first_credentials(&self.groups).is_some()),
-                has_points: !self.points.patterns.is_empty(),
+                has_points: !self.points.patterns.is_empty() || self.scanner.is_some(),
             }),
             container,
         };
@@ -475,6 +491,7 @@ impl Launch {
             disk: self.disk,
             points: self.points,
             compiler: self.compiler,
+            scanner: self.scanner,
         };
         let scheduler = Scheduler::new(listener, pid, life.pidfd.clone(), settings)?;
         let scheduler = Arc::new(Lock::new(scheduler));

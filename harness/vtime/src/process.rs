@@ -1,5 +1,6 @@
 //! A process of a child: its memory, its descriptors and its files in /proc. It can end at any moment.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
@@ -21,13 +22,15 @@ use crate::kernel::{Executed, PointEntry};
 use crate::libraries;
 use crate::random::Stream;
 use crate::rust::{self, Panics};
+use crate::stalls::{Binary, Scanner, Site};
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
 /// `PIDFD_THREAD`, from Linux 6.9 on.
 const OF_THREAD: PidfdFlags = PidfdFlags::from_bits_retain(libc::O_EXCL as u32);
 /// The instruction `int3`.
-const BREAKPOINT: u8 = 0xcc;
+pub(crate) const BREAKPOINT: u8 = 0xcc;
+pub(crate) const BREAKPOINT_SIZE: u64 = 1;
 const SHORT_PATH: usize = 128;
 /// The number that a user or a group has in a namespace that lacks it.
 const OVERFLOW_ID: u32 = 65_534;
@@ -84,6 +87,10 @@ pub(crate) struct Image {
     sites: Option<(Arc<Sites>, u64)>,
     /// In a Rust program, the breakpoints, each with its address and the byte that it has replaced.
     breakpoints: Vec<(Breakpoint, u64, u8)>,
+    /// The sites that have had a breakpoint, by their addresses.
+    pub breakpoints_of_sites: Option<Arc<BTreeMap<u64, Site>>>,
+    /// The address of the byte that turns Python's hook on.
+    pub python_switch: Option<u64>,
 }
 
 impl Process {
@@ -212,6 +219,35 @@ impl Process {
     pub fn remove_breakpoint(&self, address: u64) -> Option<Breakpoint> {
         let (breakpoint, _, byte) = self.image.breakpoints.iter().find(|it| it.1 == address)?;
         self.write(address, &[*byte]).ok().map(|()| *breakpoint)
+    }
+
+    /// Makes it stop with `SIGTRAP` at the sites of the points that `wants` selects.
+    pub fn break_at_sites(&mut self, scanner: Scanner, wants: impl Fn(&str) -> bool) -> Option<()> {
+        let (table, entry) =
+            (scanner(Binary::of(self.pid)?).ok()?, self.auxiliary(libc::AT_ENTRY)?);
+        let sites = Site::read_all(&table, wants)
+            .into_iter()
+            .map(|(offset, site)| (entry.wrapping_add(offset), site));
+        let sites = sites.filter(|(address, _)| self.write(*address, &[BREAKPOINT]).is_ok());
+        self.image.breakpoints_of_sites = Some(Arc::new(sites.collect()));
+        Some(())
+    }
+
+    /// Restores the byte that a breakpoint has replaced, for the time of `work`.
+    pub fn without_breakpoint<T>(&self, address: u64, byte: u8, work: impl FnOnce() -> T) -> T {
+        _ = self.write(address, &[byte]);
+        let result = work();
+        _ = self.write(address, &[BREAKPOINT]);
+        result
+    }
+
+    pub fn start_python_hook(&self) {
+        _ = self.image.python_switch.map(|address| self.write(address, &[1]));
+    }
+
+    /// Returns the path by which we reach one of its files.
+    pub fn path_inside(&self, path: &str) -> String {
+        format!("/proc/{}/root{path}", self.pid)
     }
 
     /// Decides whether its points make their call.

@@ -102,6 +102,8 @@ fn wrong_use_has_status_2_and_names_its_cause() {
         ("--redis a --prepare a=true -- true", "there is no --postgres"),
         ("--compose none.yaml -- true", "none.yaml"),
         ("--compose none.yaml --images none -- true", "none is not a directory"),
+        ("--alone --redis a -- true", "cannot have `redis`"),
+        ("--alone --faults kill -- true", "only the fault `stall`"),
         ("--program a=true -- ''", "name the suite after `--`"),
     ] {
         directory.run(&format!("anatomy search {options}"), 2, &[expected]);
@@ -350,4 +352,14 @@ fn results_hide_the_secrets_of_the_command_line() {
     for text in [text, project.read("r.json"), project.read("r.xml")] {
         assert!(!text.contains("hunter2"), "{text}");
     }
+}
+
+#[test]
+fn race_in_a_command_alone_is_found_and_replayed() {
+    let Some(project) = Project::new("") else { return };
+    let line = format!("anatomy search --alone -- python3 {SHOP}/../it/threads/wallet.py");
+    let text = project.run(&line, 1, &["violation", "stall a thread of command at its"]);
+    project.run(after(&text, "replay with: "), 1, &["violation"]);
+    let fixed = line.replace("--alone", "--alone --env FIXED=1 --schedules 10");
+    project.run(&fixed, 0, &["no finding in 10 runs", "calls and loops of Python"]);
 }

@@ -99,6 +99,10 @@ impl Builder {
                 Ok(())
             };
             LocalSet::new().run_until(self.supervise(test.boxed_local())).await;
+            #[cfg(feature = "programs")]
+            if self.config.detail.has_report && report().failure().is_some() {
+                crate::servers::programs::deadlocks::report_deadlocks();
+            }
             let mut transcript = transcribe(replay.clone());
             let failure = units().refused_call().map(Reason::from).or(report().failure());
             if let Some(directory) =

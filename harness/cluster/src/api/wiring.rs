@@ -60,6 +60,8 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     #[cfg(feature = "programs")]
     state::add(Programs::default());
     #[cfg(feature = "programs")]
+    programs().attend.set(Some(crate::search::injector::stalls::attend));
+    #[cfg(feature = "programs")]
     state::add(ProgramAssertions::default());
     if config.detail.has_report || config.schedule.is_some() {
         observe_io();

@@ -71,7 +71,9 @@ struct Trigger {
 
 impl RandomChaos {
     /// Injects one fault after the other, until the returned function is called.
-    pub fn start(&self, entry: EntryId, target: Target, kinds: Vec<Chaos>) -> Undo {
+    pub fn start(&self, entry: EntryId, target: Target, mut kinds: Vec<Chaos>) -> Undo {
+        // A program has to know at its start that it may stall, and only a schedule says so.
+        kinds.retain(|kind| *kind != Chaos::Stall);
         let call = self.calls.replace(self.calls.get() + 1);
         let mut rng = world().rng(&format!("chaos {call}"));
         let current: Rc<Cell<Option<Undo>>> = Rc::default();

@@ -1,6 +1,9 @@
 //! Injects one fault of chaos into one host, program or pod.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use harness_sim::ProcessId;
@@ -16,7 +19,7 @@ use crate::hosts::user_code::user_code;
 use crate::model::kinds::Action;
 use crate::model::naming::TEST_HOST;
 use crate::state::disturbance::Lasting;
-use crate::state::report::Shown;
+use crate::state::report::{Effect, Shown, report};
 use crate::state::timeline::timeline;
 use crate::state::world;
 
@@ -48,6 +51,8 @@ pub(crate) struct Injection {
     pub request: Option<Request>,
     /// The message of an action that needs one.
     pub message: Option<Sent>,
+    /// The flag for which a stalled thread waits.
+    pub is_over: Option<Arc<AtomicBool>>,
     pub delay: Duration,
     pub loss_rate: f64,
     pub skew_seconds: f64,
@@ -61,6 +66,7 @@ impl Injection {
             peer: None,
             request: None,
             message: None,
+            is_over: None,
             delay: Duration::from_secs(1),
             loss_rate: 0.5,
             skew_seconds: 30.0,
@@ -120,7 +126,7 @@ impl Victim {
     }
 
     fn begin(self, injection: Injection) -> Undo {
-        let Injection { action, peer, request, message, delay, loss_rate, skew_seconds } =
+        let Injection { action, peer, request, message, is_over, delay, loss_rate, skew_seconds } =
             injection;
         let peer = || peer.expect("a partial partition has a peer");
         let own = self.network();
@@ -130,6 +136,7 @@ impl Victim {
             Action::Terminate => return process::terminate_for_a_while(SHOWN, programs, GRACE),
             Action::Pause => return process::pause_for_a_while(SHOWN, programs),
             Action::PowerOff => return process::power_off_for_a_while(SHOWN, host),
+            Action::Stall => return stall(&programs, is_over.expect("it starts at a point")),
             Action::LoseReply => {
                 let any = Request { client: own, server: Target::all_hosts() };
                 return lose_reply(request.unwrap_or(any));
@@ -170,6 +177,14 @@ fn lose_reply(Request { client, server }: Request) -> Undo {
         // Otherwise TCP would retransmit the reply.
         network::reset_connections(SHOWN, &client, &server);
         partition.end();
+    })
+}
+
+fn stall(programs: &Target, is_over: Arc<AtomicBool>) -> Undo {
+    let entry = report().log(SHOWN, format!("stall a thread of {programs}"), Effect::Known(true));
+    Box::new(move || {
+        is_over.store(true, Relaxed);
+        report().log_end(entry, true);
     })
 }
 

@@ -60,6 +60,14 @@ impl Default for Config {
     }
 }
 
+impl Config {
+    /// Returns whether real programs start in the way that stalls need.
+    #[cfg(feature = "programs")]
+    pub fn watches_threads(&self) -> bool {
+        self.schedule.as_ref().is_some_and(Schedule::has_two_processors)
+    }
+}
+
 /// What a run records besides its result. None of it changes the run.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Detail {

@@ -148,6 +148,9 @@ kinds! {
         Cancel "cancel" ERROR,
         EndSession "end the session at" ERROR,
     }
+    /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. Only a
+    /// [search](crate::Builder::search) injects it.
+    Stall { Stall "stall a thread of" SUDDEN }
     /// Answers an HTTP/1 request with a 503, before or after the server has handled it. Only a proxy in between
     /// could do that, so [`ANY`](Self::ANY) leaves it out.
     HttpError {

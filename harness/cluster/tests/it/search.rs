@@ -253,7 +253,7 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     no failure in 60 runs
       reads, writes and syncs in the baseline: 2; distinct moments for a fault: 3
       single faults: 38 of 48; pairs: 16 of 564; triples: 0 of 0; random schedules: 3
-      without faults, but with split reads and yields at locks: 2
+      without faults, but with split reads and in other orders: 2
       not tried: 558; raise `budget` or ANATOMY_SCHEDULES for more
       never had an effect on a: SlowDisk
     ");

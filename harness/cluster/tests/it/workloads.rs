@@ -110,7 +110,7 @@ fn passing_search_says_what_its_calls_have_met() {
       different inputs: 31; also with faults: 2
       reads, writes and syncs in the baseline: 18; distinct moments for a fault: 14
       single faults: 106 of 112; pairs: 46 of 1346; triples: 4 of 8; random schedules: 9
-      without faults, but with split reads and yields at locks: 4
+      without faults, but with split reads and in other orders: 4
       not tried: 1310; raise `budget` or ANATOMY_SCHEDULES for more
       calls: 1650; overlapping a fault: 775; succeeded: 1047; without effect: 0; unknown: 603
     ");

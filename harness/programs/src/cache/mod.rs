@@ -1,7 +1,8 @@
-//! The results that outlast a run: prepared `disks` and Python `bytecode`. A run is the same with and without them.
+//! The results that outlast a run: prepared `disks`, and `entries` such as Python's `bytecode`. A run is the same with and without them.
 
 mod bytecode;
 mod disks;
+mod entries;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -10,6 +11,7 @@ use std::sync::OnceLock;
 
 pub(crate) use bytecode::compile_once;
 pub use disks::Content;
+pub use entries::scan_once;
 
 const CACHE_VARIABLE: &str = "ANATOMY_DISKS";
 

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt;
 
 pub(crate) use counter::{Counter, Reader};
 pub(crate) use functions::is_selected;
-pub(crate) use sites::Sites;
+pub(crate) use sites::{Sites, located};
 
 /// The device, the inode and the time of the last change of a file.
 pub(crate) type Version = (u64, u64, i64, i64);

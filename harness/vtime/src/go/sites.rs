@@ -58,10 +58,16 @@ impl Sites {
     }
 }
 
-fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
+/// Returns the address and the name of each function of a Go program, in order.
+pub(crate) fn located(file: &[u8]) -> Option<Vec<(u64, &str)>> {
+    let (address, _, functions) = locate(file)?;
+    Some(functions.iter().map(|it| (address.wrapping_add(it.offset), it.name)).collect())
+}
+
+/// Returns the address of the first function, the code from there on, and all functions.
+fn locate(file: &[u8]) -> Option<(u64, &[u8], Vec<Function<'_>>)> {
     let endian = LittleEndian;
-    let header = FileHeader64::<LittleEndian>::parse(file).ok()?;
-    let sections = header.sections(endian, file).ok()?;
+    let sections = FileHeader64::<LittleEndian>::parse(file).ok()?.sections(endian, file).ok()?;
     let (_, section) = sections.section_by_name(endian, b".text")?;
     let table = sections
         .section_by_name(endian, b".gopclntab")
@@ -73,7 +79,14 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
     let matches = |start: &u64| sample.iter().filter_map(|it| prologue(code(*start, it)?)).count();
     let start =
         (0..FOREIGN_CODE_MAX).step_by(ALIGNMENT).find(|it| matches(it) >= sample.len() / 2)?;
-    let first = section.sh_addr(endian).wrapping_add(start).wrapping_sub(header.e_entry(endian));
+    Some((section.sh_addr(endian).wrapping_add(start), text.get(start as usize..)?, functions))
+}
+
+fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
+    let endian = LittleEndian;
+    let header = FileHeader64::<LittleEndian>::parse(file).ok()?;
+    let (first, text, functions) = locate(file)?;
+    let first = first.wrapping_sub(header.e_entry(endian));
 
     // The stub lies in the rest of the last page of the code, or else replaces a function for debuggers.
     let mut stub = point_stub()?.to_vec();
@@ -99,7 +112,7 @@ fn search(file: &[u8], patterns: &[String]) -> Option<Sites> {
         if !is_point && function.name != COUNTING {
             continue;
         }
-        let Some(code) = code(start, function) else { continue };
+        let Some(code) = text.get(function.offset as usize..) else { continue };
         let Some((skipped, entry, length)) = prologue(code) else { continue };
         if entry == PointEntry::Load && *load.get_or_insert(&code[..length]) != &code[..length] {
             continue;

@@ -53,6 +53,30 @@ pub(crate) struct Registers {
 }
 
 impl Registers {
+    /// Returns a general register by the number that instructions give it, or 0 for another number.
+    pub fn general(self, number: usize) -> u64 {
+        let Registers {
+            others: [r15, r14, r13, r12, rbp, rbx, r11],
+            r10,
+            r9,
+            r8,
+            rax,
+            rcx,
+            rdx,
+            rsi,
+            rdi,
+            ..
+        } = self;
+        let all =
+            [rax, rcx, rdx, rbx, self.rest[0], rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
+        all.get(number).copied().unwrap_or_default()
+    }
+
+    /// Returns `rsp` and `rbp`.
+    pub fn stack(self) -> [u64; 2] {
+        [4, 5].map(|number| self.general(number))
+    }
+
     /// Lets the thread make its system call again.
     pub fn repeat_call(&mut self) {
         (self.rax, self.call, self.rip) = (self.call, u64::MAX, self.rip - CALL_SIZE);

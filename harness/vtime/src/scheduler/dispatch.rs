@@ -15,8 +15,7 @@ use crate::kernel::{Notification, Reply};
 impl Scheduler {
     /// Executes the call of a thread.
     pub(super) fn dispatch(&mut self, index: usize) -> Result<(), Error> {
-        let thread = &mut self.threads[index];
-        let mut call = match thread.state {
+        let mut call = match self.threads[index].state {
             State::Calling(call) => call,
             State::Entering(call) => {
                 self.begin_call(index, call);
@@ -24,6 +23,10 @@ impl Scheduler {
             }
             _ => return Ok(()),
         };
+        if self.visit_call(index, call)? {
+            return Ok(());
+        }
+        let thread = &mut self.threads[index];
         let suspended =
             thread.suspended.take().filter(|_| call.number == Call::restart_syscall as i32);
         if let Some((before, _)) = suspended {

@@ -9,10 +9,8 @@ use super::Scheduler;
 use crate::calls::Call;
 use crate::exit::Exit;
 use crate::incident::Incident;
-use crate::process::{Breakpoint, Process};
+use crate::process::{BREAKPOINT_SIZE, Breakpoint, Process};
 
-/// The length of the instruction `int3`.
-const BREAKPOINT_SIZE: u64 = 1;
 /// The end of a Go program that has not recovered from a panic.
 const GO_PANIC: Exit = Exit::Status(2);
 /// How soon that must follow a fault to count as its result. Deferred calls run in between.

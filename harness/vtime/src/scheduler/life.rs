@@ -64,6 +64,7 @@ impl Scheduler {
         if self.settings.is_guest {
             self.settings.shared.guests.lock().insert(tid);
         }
+        self.has_had_threads |= creator == Some(thread.pid);
         self.threads.push(thread);
         Ok(())
     }
@@ -132,6 +133,7 @@ impl Scheduler {
             },
             Stop::Signal(libc::SIGSEGV) if self.read_counter(index) => {}
             Stop::Signal(libc::SIGTRAP) if self.note_panic(index) => {}
+            Stop::Signal(libc::SIGTRAP) if self.visit_site(index)? => {}
             Stop::Signal(signal) => self.deliver(index, signal),
         }
         Ok(())
@@ -205,6 +207,7 @@ impl Scheduler {
             let _ = self.write_random(index, address, 16);
         }
         self.add_points(pid);
+        self.add_sites(pid);
         self.note_executable(index);
         executions::report(self.process(index), &self.threads[index].task);
         let has_ended = || self.threads[index].task.state() != Some('t');

@@ -14,6 +14,7 @@ use super::spins::LONG_SLEEP;
 use super::thread::Wait;
 use crate::error::Error;
 use crate::kernel::{Reply, Stop};
+use crate::process::BREAKPOINT;
 
 /// The CPU time without a call and without new memory after which we look, with the most steps of that look.
 const LOOKS: [(Duration, usize); 2] =
@@ -27,8 +28,8 @@ const PASSES: usize = 3;
 const SLICE_WITHOUT_EXACTNESS: Duration = Duration::from_millis(100);
 /// The flags of the processor that single steps set.
 const STEP_FLAGS: u64 = 1 << 8 | 1 << 16;
-/// `syscall`, and `pushf`, which would show those flags.
-const UNSTEPPABLE: [&[u8]; 2] = [&[0x0f, 0x05], &[0x9c]];
+/// `syscall`, a breakpoint, and `pushf`, which would show those flags.
+const UNSTEPPABLE: [&[u8]; 3] = [&[0x0f, 0x05], &[BREAKPOINT], &[0x9c]];
 
 /// The computation of a thread since its last call or page fault.
 #[derive(Clone, Copy)]

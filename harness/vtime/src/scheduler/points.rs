@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::Scheduler;
 use super::syscalls::{CONTINUE, Effect};
-use super::thread::Wait;
+use super::thread::{Parked, Wait};
 use crate::calls::Call;
 use crate::go::is_selected;
 use crate::kernel::{Notification, Reply};
@@ -113,10 +113,13 @@ impl Scheduler {
         }
     }
 
-    /// Returns whether a thread is stopped at a point.
+    /// Returns whether a thread of Go is stopped at a point.
     pub(super) fn has_stopped_thread(&self) -> bool {
-        !self.preemption.points.patterns.is_empty()
-            && self.parked().any(|(_, parked)| matches!(parked.wait, Wait::Point))
+        let is_stopped = |(index, parked): (usize, &Parked)| {
+            matches!(parked.wait, Wait::Point | Wait::Stall(_)) && self.process(index).is_go()
+        };
+        (!self.preemption.points.patterns.is_empty() || self.watcher.is_some())
+            && self.parked().any(is_stopped)
     }
 
     /// Counts a reading of the clock. Returns the end of a sleep, if the thread waits for a stopped one.

@@ -1,5 +1,6 @@
 //! The states of a thread.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -120,6 +121,8 @@ pub(super) enum Wait {
     Disk(Syncing),
     /// A pause or a trap in a Go program. No signal ends it.
     Point,
+    /// A [stall](crate::stalls), until the flag is set. No signal ends it.
+    Stall(Arc<AtomicBool>),
     /// `vfork`, until this child has executed a program or ended.
     Child(i32),
 }

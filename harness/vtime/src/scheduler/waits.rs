@@ -4,6 +4,7 @@
 //! call (signal(7), "Interruption of system calls"). The results that begin with `RESTART` never reach the program:
 //! the kernel turns them into `EINTR` or repeats the call, depending on the handler.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -111,7 +112,13 @@ impl Scheduler {
                 self.begin_call(index, call);
                 return Ok(());
             }
+            let is_stalled = matches!(wait, Wait::Stall(_));
             self.current = self.threads[index].task.tid;
+            if is_stalled {
+                self.clock_number += 1;
+                self.threads[index].state = State::Running;
+                return self.step_over(index);
+            }
             self.resume(index, 0);
             return Ok(());
         };
@@ -151,7 +158,7 @@ impl Scheduler {
                 let left = left.unwrap_or(FOREVER);
                 self.process(index).write_time(address, left, NANOS).and(Err(RESTART_WITH_DEADLINE))
             }
-            (Wait::Sleep(_) | Wait::Child(_), _) => Ok(Reply::Return(0)),
+            (Wait::Sleep(_) | Wait::Stall(_) | Wait::Child(_), _) => Ok(Reply::Return(0)),
             // The fourth argument is the time limit.
             (Wait::Futex(_), Cause::Signal) if call.arguments[3] == 0 => Err(RESTART),
             (Wait::Futex(_), Cause::Signal) => Err(RESTART_WITH_DEADLINE),
@@ -176,7 +183,7 @@ impl Scheduler {
         let thread = &self.threads[index];
         let ordinary = thread.is_signalled.then_some(Cause::Signal);
         match parked.wait {
-            Wait::Disk(_) | Wait::Point | Wait::Child(_) => None,
+            Wait::Disk(_) | Wait::Point | Wait::Stall(_) | Wait::Child(_) => None,
             Wait::Signals(set) if thread.pending().is_some_and(|it| it.pending & set != 0) => {
                 Some(Cause::Admitted)
             }
@@ -201,6 +208,7 @@ impl Scheduler {
 fn woken(parked: &Parked) -> Option<Cause> {
     match &parked.wait {
         Wait::Over(_) => Some(Cause::Ready),
+        Wait::Stall(is_over) => is_over.load(Relaxed).then_some(Cause::Ready),
         Wait::Disk(sync) => sync.synced.get().map(|_| Cause::Ready),
         _ => None,
     }

@@ -237,7 +237,7 @@ impl Frozen {
     }
 }
 
-fn driven() -> Vec<Arc<Lock<Scheduler>>> {
+pub(crate) fn driven() -> Vec<Arc<Lock<Scheduler>>> {
     DRIVEN.with_borrow(|driven| driven.iter().filter_map(Weak::upgrade).collect())
 }
 

@@ -12,6 +12,7 @@ use super::kinds::Action;
 const EMPTY: &str = "no faults";
 const SPLIT_READS: &str = "split reads";
 const YIELD_AT_LOCKS: &str = "yield at locks";
+const WATCH_THREADS: &str = "two processors";
 /// Pins of 0.6.0 can have this item. It describes what every kill does.
 const STOP_AT_AWAITS: &str = "stop at the next await";
 const AT_START: &str = "at the start of chaos";
@@ -32,6 +33,9 @@ pub struct Schedule {
     pub(crate) faults: Vec<Fault>,
     pub(crate) splits_reads: bool,
     pub(crate) yields_at_locks: bool,
+    /// Whether programs start as for a stall, although it has none.
+    #[serde(default)]
+    pub(crate) watches_threads: bool,
     /// Without it, a real program loses all unsynced changes, unless the schedule has a seed. Otherwise the seed decides.
     pub(crate) damage: Option<Damage>,
     /// `None` for the builder's seed.
@@ -121,6 +125,8 @@ pub(crate) enum Call {
     AfterFileChange,
     /// The fault comes before this call.
     Lookup,
+    /// A thread's visit of a point, such as `lock in shop::reserve`. Only a stall starts there, and nowhere else.
+    Point(String),
 }
 
 impl Schedule {
@@ -134,10 +140,16 @@ impl Schedule {
         self.faults.len()
     }
 
+    /// Returns whether runtimes get two processors, and Python its hook.
+    pub(crate) fn has_two_processors(&self) -> bool {
+        self.watches_threads || self.faults.iter().any(|fault| fault.action == Action::Stall)
+    }
+
     pub(crate) fn items(&self) -> Vec<String> {
         let mut items = Vec::from_iter(self.faults.iter().map(Fault::to_string));
         items.extend(self.splits_reads.then(|| SPLIT_READS.to_owned()));
         items.extend(self.yields_at_locks.then(|| YIELD_AT_LOCKS.to_owned()));
+        items.extend(self.watches_threads.then(|| WATCH_THREADS.to_owned()));
         items.extend(self.damage.map(|damage| damage.words().to_owned()));
         items.extend(self.seed.map(|seed| format!("seed {seed}")));
         items.extend(items.is_empty().then(|| EMPTY.to_owned()));
@@ -158,6 +170,7 @@ impl Schedule {
             (EMPTY | STOP_AT_AWAITS, _) => {}
             (SPLIT_READS, _) => self.splits_reads = true,
             (YIELD_AT_LOCKS, _) => self.yields_at_locks = true,
+            (WATCH_THREADS, _) => self.watches_threads = true,
             _ if damage.is_some() => self.damage = damage,
             (_, Some(seed)) => self.seed = Some(seed.parse().ok()?),
             (_, None) => self.faults.push(parse_fault(item)?),
@@ -238,6 +251,7 @@ impl Call {
         match self {
             Call::FileChange | Call::Lookup => "before",
             Call::DuringSync => "during",
+            Call::Point(_) => "at",
             _ => "after",
         }
     }
@@ -261,6 +275,7 @@ impl Display for Call {
             Call::Sync | Call::DuringSync => f.write_str("sync"),
             Call::FileChange | Call::AfterFileChange => f.write_str("file change"),
             Call::Lookup => f.write_str("name lookup"),
+            Call::Point(point) => f.write_str(point),
         }
     }
 }
@@ -324,7 +339,11 @@ fn parse_fault(text: &str) -> Option<Fault> {
     let (text, duration) = text.split_once(", for ").unwrap_or((text, "0s"));
     let action = Action::ALL.iter().copied().find(|action| text.starts_with(action.words()))?;
     let tokens = Vec::from_iter(text[action.words().len()..].split(' '));
-    let parse = if action.traits().needs_message { parse_message } else { parse_place };
+    let parse = match action {
+        Action::Stall => parse_point,
+        _ if action.traits().needs_message => parse_message,
+        _ => parse_place,
+    };
     let (fault, rest) = parse(action, &tokens)?;
     let fault = Fault { duration: parse_duration(duration)?, ..fault };
     let Some((keyword, words)) = rest.split_first() else { return Some(fault) };
@@ -357,6 +376,17 @@ fn parse_message(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_
     };
     let moment = Moment::Call(parse_ordinal(nth)?, call);
     Some((Fault::new(action, victim, moment, Duration::ZERO), rest))
+}
+
+/// Reads `a at its 2nd lock in shop::reserve`. Nothing follows it.
+fn parse_point(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
+    let (victim, rest) = parse_victim(tokens)?;
+    let ["at", "its", nth, point @ ..] = rest else { return None };
+    let is_word =
+        |word: &&str| word.chars().all(|it| it.is_alphanumeric() || "_:./-*()".contains(it));
+    (matches!(point, [_] | [_, "in", _]) && point.iter().all(is_word)).then_some(())?;
+    let moment = Moment::Call(parse_ordinal(nth)?, Call::Point(point.join(" ")));
+    Some((Fault::new(action, victim, moment, Duration::ZERO), &[]))
 }
 
 /// Reads a victim, a peer and a moment, and returns what follows.

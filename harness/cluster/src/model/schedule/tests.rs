@@ -37,9 +37,12 @@ fn faults() -> impl Strategy<Value = Fault> {
             let message = if is_incoming { Call::MessageFrom } else { Call::WriteTo };
             let at_message = Moment::Call(2, message(peer.clone()));
             let moment = if action.traits().needs_message { at_message } else { moment };
+            let point = if is_sql { "lock in main.(*Pool).Take" } else { "write" };
+            let at_point = Moment::Call(3, Call::Point(point.to_owned()));
+            let moment = if action == Action::Stall { at_point } else { moment };
             let has_message = matches!(&moment, Moment::Call(_, call) if has_peer(call));
             let has_file =
-                !has_message && matches!(&moment, Moment::Call(_, call) if *call != Call::Lookup);
+                !has_message && matches!(&moment, Moment::Call(_, call) if !matches!(call, Call::Lookup | Call::Point(_)));
             let words =
                 Vec::from_iter(words.split_whitespace().filter(|_| has_message).map(str::to_owned));
             Fault {
@@ -68,6 +71,7 @@ proptest! {
         faults in prop::collection::vec(faults(), 0..4),
         splits_reads: bool,
         yields_at_locks: bool,
+        watches_threads: bool,
         damage in prop::option::of(select(&Damage::ALL[..])),
         seed: Option<u64>,
         input_seed: Option<u64>,
@@ -75,7 +79,7 @@ proptest! {
     ) {
         let shrunk = shrunk.into_iter().map(|(name, (verdicts, checksum))| (name, Shrunk { verdicts, checksum }));
         let inputs = Inputs { seed: input_seed, shrunk: shrunk.collect() };
-        let schedule = Schedule { faults, splits_reads, yields_at_locks, damage, seed, inputs };
+        let schedule = Schedule { faults, splits_reads, yields_at_locks, watches_threads, damage, seed, inputs };
         let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
         for text in [schedule.to_string(), schedule.one_line(), pasted] {
             prop_assert_eq!(text.parse(), Ok(schedule.clone()));

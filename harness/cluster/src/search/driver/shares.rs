@@ -10,6 +10,7 @@ pub(super) enum Stage {
     Variations,
     LeadingSingles,
     FirstMessages,
+    Stalls,
     MessageTimeouts,
     Singles,
     LaterMessages,
@@ -20,7 +21,7 @@ pub(super) enum Stage {
     Random,
 }
 
-const SHARES: [(Stage, usize); 12] = [
+const SHARES: [(Stage, usize); 13] = [
     // A run without faults is cheap, and both finds bugs and shows which inputs deserve faults.
     (Stage::Inputs, 15),
     // Split reads and yields change every connection at once, so a few runs show their bugs.
@@ -29,6 +30,8 @@ const SHARES: [(Stage, usize); 12] = [
     (Stage::LeadingSingles, 10),
     // Most bugs of a service with a database need no crash, only a held, lost or failed message.
     (Stage::FirstMessages, 25),
+    // Only programs with threads get this. No other fault splits a check from its act, but few points are promising.
+    (Stage::Stalls, 20),
     // A long fault shows a few timeouts, and only the durations between them are new.
     (Stage::MessageTimeouts, 7),
     // Most known bugs need one fault. Their runs also supply the points for all pairs.
@@ -51,6 +54,9 @@ const SHARES: [(Stage, usize); 12] = [
 pub(super) const ONLY_VARIATIONS: usize = 20;
 /// Each variation has to boot real programs again, so the others wait until the faults have had their time.
 pub(super) const EARLY_COLD_VARIATIONS: usize = 2;
+/// Of the runs for stalls, these shares come before the first faults that show further points, and go to those.
+pub(super) const LEADING_STALLS: usize = 50;
+pub(super) const FAULTS_BEFORE_STALLS: usize = 15;
 /// The faults of one input get at least this many runs, which lets each stage have some.
 pub(super) const RUNS_PER_BASELINE: usize = 80;
 /// Fewer runs than this all go to faults, or the search would inject none.

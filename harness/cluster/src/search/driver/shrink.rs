@@ -8,6 +8,7 @@ use super::stages::Task;
 use super::trial::{Deadline, Executor, Trial};
 use crate::model::config::Detail;
 use crate::model::inputs::Shrunk;
+use crate::model::kinds::Action;
 use crate::model::observed::{Drawn, Observed};
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
 use crate::search::shared::durations::whole_millis;
@@ -155,6 +156,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     }
     all.push(Schedule { splits_reads: false, ..schedule.clone() });
     all.push(Schedule { yields_at_locks: false, ..schedule.clone() });
+    all.push(Schedule { watches_threads: false, ..schedule.clone() });
     all.push(Schedule { damage: None, ..schedule.clone() });
     if matches!(schedule.damage, Some(Damage::Torn | Damage::Zeros)) {
         all.push(Schedule { damage: Some(Damage::Data), ..schedule.clone() });
@@ -173,9 +175,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
             earlier.faults[index] = schedule.faults[index].moved_to(moment.clone());
             all.push(earlier);
         }
-        for duration in
-            task.durations.rounds().take_while(|it| *it < schedule.faults[index].duration)
-        {
+        for duration in task.durations.shorter_than(&schedule.faults[index]) {
             let mut shorter = schedule.clone();
             shorter.faults[index].duration = duration;
             all.push(shorter);
@@ -213,6 +213,7 @@ impl Failing {
 }
 
 fn timed(fault: &Fault, start: Option<Duration>) -> Fault {
-    let start = start.filter(|_| !fault.action.traits().needs_message);
+    let start =
+        start.filter(|_| !fault.action.traits().needs_message && fault.action != Action::Stall);
     start.map_or(fault.clone(), |start| fault.moved_to(Moment::Time(whole_millis(start))))
 }

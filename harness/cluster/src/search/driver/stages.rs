@@ -11,9 +11,11 @@ use serde::{Deserialize, Serialize};
 use super::budget::{Budget, Split, share};
 use super::plan::inputs::{self, Baseline};
 use super::plan::singles::Singles;
+use super::plan::stalls::{self, Unplanned};
 use super::plan::{Passed, Plan, combinations, random, timeouts};
 use super::shares::{
-    EARLY_COLD_VARIATIONS, ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET,
+    EARLY_COLD_VARIATIONS, FAULTS_BEFORE_STALLS, LEADING_STALLS, ONLY_VARIATIONS,
+    RUNS_PER_BASELINE, Stage, TINY_BUDGET,
 };
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
@@ -24,6 +26,7 @@ use crate::model::outcome::{inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
 use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
+use crate::search::shared::stalls::Rivals;
 use crate::search::shared::trace::Trace;
 
 const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
@@ -207,8 +210,8 @@ impl Searcher<'_> {
         runs.extend(
             self.run_inputs(self.share_without_faults(Stage::Inputs.percent()), Split::Repeated)?,
         );
-        if runs.iter().any(|run| !run.trace.points.is_empty()) {
-            runs.retain(|run| !run.trace.points.is_empty());
+        if runs.iter().any(|run| run.trace.has_points()) {
+            runs.retain(|run| run.trace.has_points());
         }
         Continue(inputs::most_different(runs, (self.budget.left() / RUNS_PER_BASELINE).max(1)))
     }
@@ -244,7 +247,7 @@ impl Searcher<'_> {
         summary.unreached =
             statements.map(|(sql, _)| sql).filter(|sql| !is_reached(*sql)).cloned().collect();
 
-        let has_points = !first.trace.points.is_empty();
+        let has_points = first.trace.has_points();
         let share = if has_points { Stage::Variations.percent() } else { ONLY_VARIATIONS };
         let count = self.share_without_faults(share);
         let mut variations = random::variations(&first.schedule, self.task.seed, count);
@@ -267,13 +270,57 @@ impl Searcher<'_> {
         Continue(())
     }
 
-    fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
+    /// From now on, the runs that begin like this one are warm.
+    fn warm_up(&self, base: &Schedule, trace: &Trace) {
         if trace.beginning.is_some()
             && self.executor.lacks_baseline(base)
             && let Some(cold) = self.executor.run_before(self.deadline, base, Detail::RESULT)
         {
             self.executor.set_baseline(base, &cold);
         }
+    }
+
+    /// Watches the threads of a baseline, and stalls them in at most `limit` runs.
+    fn stall(&mut self, base: &Schedule, trace: &Trace, limit: usize) -> ControlFlow<()> {
+        let end = self.budget.left() - limit;
+        let (watched, durations) =
+            (Schedule { watches_threads: true, ..base.clone() }, self.task.durations);
+        let mut unplanned = Unplanned::new(durations, trace.points.is_empty());
+        self.watch(Vec::from_iter((limit > 1).then(|| watched.clone())), &mut unplanned)?;
+        if unplanned.candidates > 0 {
+            self.warm_up(&watched, trace);
+            let leading = unplanned.take(limit * LEADING_STALLS / 100);
+            self.outcome.summary.stalls.tried += self.run_in_turns(leading)?;
+            let count = share(limit, FAULTS_BEFORE_STALLS).min(self.budget.left() - end);
+            self.watch(stalls::first_faults(&watched, trace, durations, count), &mut unplanned)?;
+            let rest = unplanned.take(self.budget.left() - end);
+            self.outcome.summary.stalls.tried += self.run_in_turns(rest)?;
+        }
+        self.outcome.summary.stalls.candidates += unplanned.candidates;
+        Continue(())
+    }
+
+    fn watch(
+        &mut self,
+        mut schedules: Vec<Schedule>,
+        unplanned: &mut Unplanned,
+    ) -> ControlFlow<()> {
+        self.budget.spend(&mut schedules, Split::Repeated);
+        for (schedule, trace) in schedules.iter().zip(self.run(&schedules, Detail::POINTS)?) {
+            let stalls = trace.map_or_default(|trace| trace.stalls);
+            unplanned.add(schedule, &stalls.points);
+            for (victim, kinds) in stalls.kinds {
+                self.outcome.summary.stall_kinds.entry(victim).or_default().extend(kinds);
+            }
+        }
+        Continue(())
+    }
+
+    fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
+        if trace.points.is_empty() {
+            return self.stall(base, trace, self.budget.left());
+        }
+        self.warm_up(base, trace);
         let durations = self.task.durations;
         let mut unplanned = Singles::new(base, trace, durations);
         self.outcome.summary.singles.candidates += trace.counts.faults;
@@ -281,6 +328,9 @@ impl Searcher<'_> {
         let mut spare = self.budget.left();
         let mut messages = unplanned.first_messages(spare * Stage::FirstMessages.percent() / 100);
         spare -= messages.schedules.len();
+        let has_threads = trace.stalls.rivals == Rivals::Threads;
+        let for_stalls = if has_threads { spare * Stage::Stalls.percent() / 100 } else { 0 };
+        spare -= for_stalls;
         let mut first = unplanned.first(share(spare, Stage::Singles.percent()));
         spare -= first.schedules.len();
         let mut later = unplanned.later_messages(share(spare, Stage::LaterMessages.percent()));
@@ -299,6 +349,10 @@ impl Searcher<'_> {
                     singles = self.run_singles(leading, Split::InTurns)?;
                 }
                 Stage::FirstMessages => at_messages = self.run_all(&mut messages)?,
+                Stage::Stalls => {
+                    self.stall(base, trace, for_stalls)?;
+                    self.warm_up(base, trace);
+                }
                 Stage::MessageTimeouts => {
                     self.vary_durations(&at_messages, share(spare, stage.percent()))?;
                 }

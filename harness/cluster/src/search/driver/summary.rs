@@ -34,6 +34,9 @@ pub struct Search {
     pub(super) pairs: Coverage,
     pub(super) triples: Coverage,
     pub(super) random: usize,
+    pub(super) stalls: Coverage,
+    /// The kinds of points for stalls that each victim has had.
+    pub(super) stall_kinds: BTreeMap<String, BTreeSet<String>>,
     /// The kinds of each `chaos` call that have not had an effect in any run.
     pub(super) ineffective: BTreeSet<Allowance>,
     /// Those that could have had one, but did not get a run.
@@ -94,10 +97,19 @@ impl Search {
         text += &format!(
             "\n  reads, writes and syncs in the baseline: {calls}; distinct moments for a fault: {points_without_repeats}\
              \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}\
-             \n  without faults, but with split reads and yields at locks: {variations}"
+             \n  without faults, but with split reads and in other orders: {variations}"
         );
-        let untried: usize =
-            [singles, pairs, triples].iter().map(|stage| stage.candidates - stage.tried).sum();
+        if !self.stall_kinds.is_empty() {
+            let describe = |(victim, kinds): (_, &BTreeSet<String>)| {
+                format!("{victim} at {}", Vec::from_iter(kinds.iter().cloned()).join(", "))
+            };
+            let kinds = Vec::from_iter(self.stall_kinds.iter().map(describe)).join("; ");
+            text += &format!("\n  stalled threads: {} ({kinds})", self.stalls);
+        }
+        let untried: usize = [singles, pairs, triples, &self.stalls]
+            .iter()
+            .map(|stage| stage.candidates - stage.tried)
+            .sum();
         if untried > 0 {
             let here = if self.shard.is_some() { " in this shard" } else { "" };
             text += &format!(

@@ -12,6 +12,8 @@ mod calls;
 mod reactions;
 mod recorder;
 mod scheduled;
+#[cfg(feature = "programs")]
+pub(crate) mod stalls;
 mod windows;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -66,6 +68,8 @@ pub(crate) struct Injector {
     recorder: RefCell<Recorder>,
     /// `Some` while the only fault of a run with points lasts.
     reactions: RefCell<Option<Reactions>>,
+    #[cfg(feature = "programs")]
+    visits: RefCell<stalls::Visits>,
     has_lost_power: Cell<bool>,
     trace: RefCell<Trace>,
 }
@@ -90,6 +94,8 @@ impl Injector {
             calls: RefCell::default(),
             recorder: recorder.into(),
             reactions: RefCell::default(),
+            #[cfg(feature = "programs")]
+            visits: RefCell::default(),
             has_lost_power: Cell::new(false),
             trace: RefCell::default(),
         }
@@ -151,6 +157,10 @@ impl Injector {
         let mut trace = Trace { end: self.now(), ..self.trace.take() };
         if self.windows.borrow().any_is_open() {
             trace.length = self.now();
+        }
+        #[cfg(feature = "programs")]
+        {
+            trace.stalls = self.visits.take().finish();
         }
         trace.starts = self.faults.iter().map(Scheduled::outcome).collect();
         self.recorder.take().finish(self.start.get().copied().unwrap_or_default(), &mut trace);

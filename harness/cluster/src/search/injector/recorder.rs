@@ -284,7 +284,13 @@ fn distinct_damages(_host: &str) -> Vec<Damage> {
 
 fn allowed_actions(exposures: &[Exposure]) -> Vec<Action> {
     let is_allowed = |action: &Action| exposures.iter().any(|exposure| exposure.allows(*action));
-    Action::ALL.iter().copied().filter(is_allowed).collect()
+    // A stall has points of its own.
+    Action::ALL
+        .iter()
+        .copied()
+        .filter(is_allowed)
+        .filter(|action| *action != Action::Stall)
+        .collect()
 }
 
 /// Returns the pod or host of a process.

@@ -98,8 +98,8 @@ impl Scheduled {
     pub fn outcome(&self) -> Option<Start> {
         let (entry, start) = self.started.get()?;
         // The start of these counts as an effect, although nothing can notice one that ends in the same instant.
-        let needs_time =
-            [Action::Pause, Action::ClockForward, Action::ClockBack].contains(&self.fault.action);
+        let needs_time = [Action::Pause, Action::Stall, Action::ClockForward, Action::ClockBack]
+            .contains(&self.fault.action);
         let is_void = needs_time && self.fault.duration.is_zero();
         Some(Start { has_effect: report().has_effect(*entry) && !is_void, ..start.clone() })
     }

@@ -14,10 +14,19 @@ pub(crate) struct Beginning {
 impl Beginning {
     /// Returns whether a run of `other` would have begun like this run of `own`.
     pub fn is_shared(self, own: &Schedule, other: &Schedule) -> bool {
-        let Schedule { faults: _, splits_reads, yields_at_locks, damage, seed, inputs } = own;
+        let Schedule {
+            faults: _,
+            splits_reads,
+            yields_at_locks,
+            watches_threads: _,
+            damage,
+            seed,
+            inputs,
+        } = own;
         *seed == other.seed
             && *splits_reads == other.splits_reads
             && *yields_at_locks == other.yields_at_locks
+            && own.has_two_processors() == other.has_two_processors()
             && (!self.has_inputs || *inputs == other.inputs)
             && (!self.has_lost_power || *damage == other.damage)
     }
@@ -35,6 +44,7 @@ fn beginning_depends_only_on_what_it_has_read() {
         ("seed 3", [false; 3]),
         ("split reads", [false; 3]),
         ("yield at locks", [false; 3]),
+        ("stall a thread of a at its 1st write, for 1s", [false; 3]),
     ] {
         let other = schedule.parse().unwrap();
         let found = [plain, with_input, with_power_loss]

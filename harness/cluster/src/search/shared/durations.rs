@@ -7,7 +7,7 @@ use super::points::Point;
 use super::trace::Trace;
 use crate::model::config::Config;
 use crate::model::kinds::Action;
-use crate::model::schedule::{Call, Damage, Moment};
+use crate::model::schedule::{Call, Damage, Fault, Moment};
 
 const DEFAULT_DURATIONS: Durations = Durations {
     // Shorter than typical election timeouts.
@@ -57,8 +57,18 @@ impl Durations {
         [self.short].into_iter().chain(rounds.filter(move |it| self.short < *it && *it < self.long))
     }
 
+    /// Returns the durations to which a fault can shrink. A thread is overtaken far sooner than a host.
+    pub fn shorter_than(self, fault: &Fault) -> impl Iterator<Item = Duration> {
+        let short = if fault.action == Action::Stall {
+            self.short.min(Duration::from_millis(ROUND[0]))
+        } else {
+            self.short
+        };
+        Durations { short, ..self }.rounds().take_while(|it| *it < fault.duration)
+    }
+
     /// Returns a time in which the rest of a test's work can be done twice, including a poll.
-    fn overtaking(self, rest: Duration) -> Duration {
+    pub fn overtaking(self, rest: Duration) -> Duration {
         let enough = (2 * rest).min(OVERTAKING_MAX);
         self.rounds().find(|duration| *duration >= enough).unwrap_or(self.long)
     }

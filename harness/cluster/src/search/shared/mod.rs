@@ -11,4 +11,5 @@ pub(super) mod durations;
 pub(crate) mod origin;
 pub(super) mod pins;
 pub(super) mod points;
+pub(crate) mod stalls;
 pub(crate) mod trace;

@@ -49,6 +49,13 @@ pub(crate) struct Rank {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Class(u64);
 
+#[cfg(feature = "programs")]
+impl Class {
+    pub fn of(value: impl Hash) -> Self {
+        Class(hash(value))
+    }
+}
+
 /// A message, or the name of a file with the size 0.
 #[derive(Clone, Copy)]
 pub(crate) struct Content<'a> {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::beginning::Beginning;
 use super::pins::Anchor;
 use super::points::Point;
+use super::stalls::{Rivals, Stalls};
 use crate::model::observed::Observed;
 use crate::model::outcome::{Reason, Transcript};
 use crate::model::schedule::{Moment, Schedule};
@@ -57,6 +58,7 @@ pub(crate) struct Trace {
     pub(crate) reactions: Vec<Duration>,
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
     pub(crate) points: Vec<Point>,
+    pub(crate) stalls: Stalls,
     pub(crate) counts: Counts,
     /// The SQL that a baseline has sent where `DatabaseError` is allowed, and whether that could ever fail it.
     pub(crate) statements: BTreeMap<String, bool>,
@@ -79,6 +81,11 @@ pub(crate) struct Counts {
 }
 
 impl Trace {
+    /// Returns whether any fault could start in this run.
+    pub fn has_points(&self) -> bool {
+        !self.points.is_empty() || self.stalls.rivals != Rivals::None
+    }
+
     /// Returns the kinds of the faults that have started.
     pub fn kinds(&self) -> BTreeSet<String> {
         let allowances = self.starts.iter().flatten().flat_map(|start| &start.allowances);

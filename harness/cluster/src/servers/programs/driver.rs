@@ -7,10 +7,10 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use harness_programs::{Container, Executable, Machine, Supervisor};
+use harness_programs::{Container, Executable, Machine, Supervisor, scan_once};
 use harness_sim::Process;
 use harness_sim::program_driver::{Driving, driver_env};
-use harness_vtime::{Disk, Interface, Launch, Neighbours, Root};
+use harness_vtime::{Disk, Interface, Launch, Neighbours, Root, add_python_hook};
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
@@ -47,6 +47,17 @@ pub(super) enum Purpose<'a> {
     Output,
     /// A command behind this gateway. It is not under test, so its crash is only a failure.
     Suite(&'a Gateway),
+}
+
+impl Purpose<'_> {
+    pub fn can_stall(self) -> bool {
+        matches!(self, Purpose::Host(_) | Purpose::Pod | Purpose::Command | Purpose::Output)
+    }
+}
+
+/// Adds what stalls need to a new file system.
+pub(super) fn prepare_for_stalls(root: &mut Root) -> io::Result<()> {
+    if config().watches_threads() { add_python_hook(root) } else { Ok(()) }
 }
 
 /// Returns the output, if that is the purpose.
@@ -216,6 +227,9 @@ impl Execution<'_> {
         if let Purpose::Suite(_) = purpose {
             launch.ignore_clock_jumps();
         }
+        if config().watches_threads() && purpose.can_stall() {
+            launch.stalls(scan_once);
+        }
         Ok((launch, path))
     }
 
@@ -370,6 +384,7 @@ impl Execution<'_> {
 
     fn new_root(&self, machine: &Machine, executable: &Executable, env: &Env) -> io::Result<Root> {
         let mut root = executable.new_root(machine, &self.hosts(env))?;
+        prepare_for_stalls(&mut root)?;
         if let Some(kubeconfig) = services().kubeconfig(self.unit.pod.as_ref()) {
             root.add_file(Path::new(KUBECONFIG), &kubeconfig.text)?;
         }

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_programs::{Machine, new_store};
-use harness_sim::Process;
 use harness_sim::posix::unsimulated;
 use harness_sim::program_driver::outside;
-use harness_vtime::{Damage as DiskDamage, Disk, Interface, Network, Store, export_files};
+use harness_sim::{Process, ProcessId};
+use harness_vtime::{Child, Damage as DiskDamage, Disk, Interface, Network, Store, export_files};
 use tokio::sync::watch;
 
 use super::exec::Requests;
@@ -52,7 +52,11 @@ pub(crate) struct Programs {
     /// By their host.
     pub(crate) gateways: RefCell<BTreeMap<String, Rc<Gateway>>>,
     pub(crate) is_suite_running: Cell<bool>,
+    /// Shows a program to the search before it runs, until that returns `true`: it then watches its threads.
+    pub(crate) attend: Cell<Option<Attend>>,
 }
+
+type Attend = fn(ProcessId, &mut Child) -> bool;
 
 pub(crate) fn programs() -> Rc<Programs> {
     state::get()

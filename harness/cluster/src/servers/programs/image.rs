@@ -142,6 +142,7 @@ impl Contained {
         machine.disk = machine.disk.without_mounts();
         let create = |machine: &Machine| {
             let mut root = machine.root_without_disk(&image.base, hosts)?;
+            super::driver::prepare_for_stalls(&mut root)?;
             let mut is_in_volume = Vec::<&Path>::new();
             for (mount, drive) in mounts.iter().zip(&drives) {
                 let is_covered = is_in_volume.iter().any(|outer| mount.path.starts_with(outer));

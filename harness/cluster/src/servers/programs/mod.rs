@@ -13,6 +13,7 @@
 pub(crate) mod assertions;
 #[cfg(feature = "images")]
 pub(crate) mod compose;
+pub(crate) mod deadlocks;
 mod driver;
 pub(crate) mod drives;
 pub(crate) mod exec;

@@ -22,6 +22,7 @@ use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::model::error::Result;
 use crate::model::outcome::Reason;
+use crate::state::disturbance::disturbance;
 use crate::state::report::{fail, fail_as_inconclusive, report};
 
 pub(super) struct Policy<'a> {
@@ -36,6 +37,8 @@ pub(super) struct Policy<'a> {
     stop_signal: i32,
     stop: Fuse<BoxFuture<'static, ()>>,
     is_stopping: bool,
+    /// Whether the search watches its threads.
+    is_watched: bool,
     output: Vec<u8>,
 }
 
@@ -58,6 +61,7 @@ impl<'a> Policy<'a> {
             stop_signal,
             stop: stop.boxed().fuse(),
             is_stopping: false,
+            is_watched: false,
             output: Vec::new(),
         }
     }
@@ -213,6 +217,13 @@ impl Owner for Policy<'_> {
         units().restarts_on_error(&self.unit) || (is_supervised && self.disk_errors.are_recent())
     }
 
+    fn prepare(&mut self, child: &mut Child) {
+        if !self.is_watched && self.purpose.can_stall() {
+            self.is_watched =
+                programs().attend.get().is_some_and(|attend| attend(self.unit.process().id, child));
+        }
+    }
+
     async fn inspect(&mut self, child: &mut Child, _: &Rest) -> bool {
         if let Purpose::Host(start) = *self.purpose
             && (!start.borrow().is_ready || self.program.is_image())
@@ -243,7 +254,17 @@ impl Owner for Policy<'_> {
         if let Some(pace) = &mut self.pace {
             return pace.changed().await;
         }
-        (&mut self.stop).await;
+        if self.is_watched {
+            // The end of a stall is one of these changes.
+            let mut faults = disturbance().subscribe();
+            tokio::select! {
+                biased;
+                () = &mut self.stop => {}
+                _ = faults.changed() => return,
+            }
+        } else {
+            (&mut self.stop).await;
+        }
         self.is_stopping = true;
         // The first process of a real container also ignores a signal that it does not handle.
         if self.unit.pod.is_some() {

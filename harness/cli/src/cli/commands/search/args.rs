@@ -29,6 +29,8 @@ Examples:
 
 Manual: docs/search.md";
 
+/// The options of a stack or a suite that `--alone` has a use for.
+const ALSO_ALONE: [&str; 5] = ["alone", "env", "date", "busy-limit", "timeout"];
 /// The options that a replay has no use for.
 const ONLY_FOR_SEARCHES: [&str; 13] = [
     "accept",
@@ -145,6 +147,9 @@ pub struct Settings {
     #[arg(long, value_name = "PATTERN", help_heading = SUITE)]
     #[serde(deserialize_with = "list")]
     pub never_repeat: Vec<String>,
+    /// Test the command itself, without a stack: stall its threads, and take its exit status as the verdict
+    #[arg(long, help_heading = SUITE)]
+    pub alone: bool,
     /// Count every failure of a suite that handles errors itself. Nothing is repeated, and its clock goes on
     #[arg(long, help_heading = SUITE)]
     pub plain: bool,
@@ -241,6 +246,17 @@ impl Settings {
         Ok(own.into_iter().filter(|(key, value)| default[key] != *value).collect())
     }
 
+    /// Returns a key that is given with `alone`, although it describes a stack or a suite's requests.
+    pub fn needless_key(&self) -> Option<String> {
+        let command = Settings::augment_args(Command::new("search"));
+        let is_needless = |key: &String| {
+            let option = command.get_arguments().find(|it| it.get_long() == Some(key));
+            [Some(STACK), Some(SUITE)].contains(&option.and_then(|it| it.get_help_heading()))
+                && !ALSO_ALONE.contains(&&**key)
+        };
+        self.given().ok()?.into_iter().map(|(key, _)| key).find(is_needless).filter(|_| self.alone)
+    }
+
     /// Returns the kinds of faults for a search.
     pub fn kinds(&self) -> Result<Vec<Chaos>, String> {
         let parse = |names: &[String]| {
@@ -255,12 +271,15 @@ impl Settings {
             };
             names.iter().map(find).collect::<Result<Vec<_>, _>>()
         };
-        let named = if self.faults.is_empty() { Chaos::ANY.to_vec() } else { parse(&self.faults)? };
+        let usual = if self.alone { &[Chaos::Stall] } else { Chaos::ANY };
+        let named = if self.faults.is_empty() { usual.to_vec() } else { parse(&self.faults)? };
         let (with, without) = (parse(&self.with_faults)?, parse(&self.without_faults)?);
         let is_wanted =
             |kind: &Chaos| (named.contains(kind) || with.contains(kind)) && !without.contains(kind);
         let kinds = Vec::from_iter(KINDS.iter().copied().filter(is_wanted));
-        if kinds.is_empty() {
+        if self.alone && kinds != usual {
+            Err("--alone injects only the fault `stall`".to_owned())
+        } else if kinds.is_empty() {
             Err("--without-faults leaves no fault".to_owned())
         } else {
             Ok(kinds)

@@ -145,7 +145,7 @@ impl Search<'_> {
     }
 
     fn explore(&self, plan: &Plan<'_>, budget: usize, kinds: &[Chaos]) -> Result<(), CliError> {
-        self.progress.lock().say("starting the stack, and running the suite without faults");
+        self.progress.lock().say("running once without faults");
         let mut builder = plan.builder.clone().budget(budget);
         if self.settings.keep_going || self.settings.accept || !self.accepted.is_empty() {
             builder = builder.keep_going();

@@ -17,6 +17,9 @@ const OWN_VARIABLES: [&str; 7] =
 const BUSY_LIMIT: std::time::Duration = std::time::Duration::from_mins(1);
 /// The stack has limits of its own for each start.
 const TIME_LIMIT: std::time::Duration = std::time::Duration::from_hours(24);
+/// The host of `--alone`.
+const ALONE: &str = "command";
+const ALONE_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(5);
 const CLIENTS_MAX: usize = 64;
 
 /// A checked stack with its suite.
@@ -72,6 +75,11 @@ impl<'a> Plan<'a> {
             std::env::vars_os().filter(|(name, _)| is_wanted(&name.to_string_lossy())).collect();
         let mut site =
             Site { directory, inherited, given: pairs("--env", &settings.env, "=", "NAME=VALUE")? };
+        if let Some(key) = settings.needless_key() {
+            return Err(format!(
+                "--alone runs one command without a stack, so it cannot have `{key}`"
+            ));
+        }
         let mut programs = servers(settings, &mut site)?;
         let mut ready = pairs("--ready", &settings.ready, "=", "NAME=TEXT")?;
         for (name, line) in pairs("--program", &settings.program, "=", "NAME=COMMAND")? {
@@ -85,7 +93,7 @@ impl<'a> Plan<'a> {
         if let Some((name, _)) = ready.first() {
             return Err(format!("--ready: there is no --program {name:?}"));
         }
-        let compose = compose(settings, programs.is_empty())?;
+        let compose = compose(settings, programs.is_empty() && !settings.alone)?;
         if settings.command.iter().all(|word| word.trim().is_empty()) {
             return Err(
                 "name the suite after `--`, as in `anatomy search -- pytest tests/e2e`".to_owned()
@@ -113,6 +121,9 @@ impl<'a> Plan<'a> {
 
     pub async fn run(&self, sim: Sim, kinds: &[Chaos]) -> sim::Result {
         let settings = self.settings;
+        if settings.alone {
+            return self.run_alone(sim).await;
+        }
         let mut stack = match &self.compose {
             Some(compose) => sim.compose(compose.clone()).await?,
             None => Stack::new(),
@@ -146,6 +157,19 @@ impl<'a> Plan<'a> {
         suite = settings.timeout.iter().fold(suite, |suite, time| suite.timeout(time.0));
         suite = suite.clients(settings.clients.unwrap_or(1));
         stack.check(if settings.plain { suite.plain() } else { suite }, kinds).await
+    }
+
+    async fn run_alone(&self, sim: Sim) -> sim::Result {
+        let program = self.site.program(&self.settings.command);
+        // A test can expect a panic or an exception.
+        sim.allow_worker_crashes(ALONE);
+        let command = sim.client(ALONE, async move |env| Ok(program.run(&env).await));
+        sim.chaos(ALONE, &[Chaos::Stall]);
+        let limit = self.settings.timeout.map_or(ALONE_TIMEOUT, |time| time.0);
+        let ended = tokio::time::timeout(limit, command).await;
+        ended.map_err(|_| {
+            format!("the command has not ended within {limit:?} of virtual time; see --timeout")
+        })??
     }
 }
 

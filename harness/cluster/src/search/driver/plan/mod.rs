@@ -27,6 +27,7 @@
 //! | `singles` | one fault, from the baseline's points |
 //! | `timeouts` | the same faults with durations that their runs suggest |
 //! | `combinations` | a second and a third fault, from the points of the runs that passed |
+//! | `stalls` | one stalled thread, from the points of runs that watch threads |
 //! | `random` | schedules for other seeds, and variations without faults |
 
 mod candidate;
@@ -34,6 +35,7 @@ pub(super) mod combinations;
 pub(super) mod inputs;
 pub(super) mod random;
 pub(super) mod singles;
+pub(super) mod stalls;
 pub(super) mod timeouts;
 
 pub(super) use candidate::{Passed, Plan};

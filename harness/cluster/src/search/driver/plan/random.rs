@@ -70,6 +70,7 @@ pub(crate) fn schedule(
         faults,
         splits_reads: rng.chance(0.3),
         yields_at_locks: rng.chance(0.5),
+        watches_threads: false,
         // The seed itself can choose each other damage.
         damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),

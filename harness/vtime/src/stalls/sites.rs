@@ -1,0 +1,305 @@
+//! Finds the instructions of an executable that are points: the atomic ones, and the calls of lock functions.
+//!
+//! A breakpoint at the call, and not in the lock function, tells its callers apart, and costs nothing in the others.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::hash::Hash;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
+use memchr::memmem;
+use object::read::elf::ElfFile64;
+use object::{
+    Object, ObjectSection, ObjectSymbol, ObjectSymbolTable, RelocationTarget, SymbolKind,
+};
+
+use super::Author;
+use super::names::{self, Language};
+use crate::kernel::Executed;
+
+/// The locks of these are not those of the program that they run.
+const INTERPRETERS: [&str; 10] =
+    ["python", "node", "java", "ruby", "php", "php-fpm", "perl", "dotnet", "beam.smp", "bun"];
+const AUTHORS: [Author; 3] = [Author::Own, Author::Library, Author::Runtime];
+const PLT_SECTIONS: [&str; 3] = [".plt", ".plt.sec", ".plt.got"];
+/// The size of `endbr64`, with which an entry of the PLT can begin.
+const ENDBR_SIZE: u64 = 4;
+
+/// Returns what [`Binary::scan`] does, possibly from a cache.
+pub type Scanner = fn(Binary) -> io::Result<Vec<u8>>;
+
+/// The executable of a process that is stopped.
+pub struct Binary {
+    /// Its path in the container.
+    pub path: PathBuf,
+    file: Executed,
+}
+
+/// An instruction that is a point.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Site {
+    pub point: String,
+    pub author: Author,
+    /// Its first byte.
+    pub byte: u8,
+    pub operand: Operand,
+}
+
+/// Where the address of a site's lock or atomic is.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Operand {
+    /// It is an argument of the call.
+    Argument,
+    /// At this distance from the general register with this number, or else from the start of the file.
+    Memory(Option<usize>, u64),
+}
+
+impl Binary {
+    /// Returns `None` for an interpreter.
+    pub(crate) fn of(pid: i32) -> Option<Self> {
+        let path = std::fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+        let name = path.file_name()?.to_string_lossy();
+        let name = name.split(|letter: char| letter.is_ascii_digit()).next()?;
+        (!INTERPRETERS.contains(&name)).then_some(())?;
+        Some(Binary { file: Executed::by(pid).ok()?, path })
+    }
+
+    /// Returns a value that changes with the file.
+    ///
+    /// # Errors
+    /// As `fstat(2)`.
+    pub fn stamp(&self) -> io::Result<impl Hash + use<>> {
+        // An overlay gives a file another device.
+        self.file.file().metadata().map(|it| (it.len(), it.ctime(), it.ctime_nsec()))
+    }
+
+    /// Returns the table of its sites.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub fn scan(&self) -> io::Result<Vec<u8>> {
+        Ok(scan(self.file.map()?.bytes()).unwrap_or_default().into_bytes())
+    }
+}
+
+impl Site {
+    /// Reads the sites that `wants` selects from a table, each with its distance from the entry point.
+    pub fn read_all(table: &[u8], wants: impl Fn(&str) -> bool) -> Vec<(u64, Site)> {
+        let read = |line: &str| {
+            let (point, numbers) = line.split_once('\t').filter(|(point, _)| wants(point))?;
+            let numbers =
+                Vec::from_iter(numbers.split(' ').flat_map(|it| u64::from_str_radix(it, 16)));
+            let (&[offset, byte, author], operand) = numbers.split_first_chunk()?;
+            let operand = match *operand {
+                [distance] => Operand::Memory(None, distance),
+                [distance, register] => Operand::Memory(Some(register as usize), distance),
+                _ => Operand::Argument,
+            };
+            let author = *AUTHORS.get(author as usize)?;
+            Some((offset, Site { point: point.to_owned(), author, byte: byte as u8, operand }))
+        };
+        String::from_utf8_lossy(table).lines().filter_map(read).collect()
+    }
+
+    fn write(&self, offset: u64, table: &mut String) {
+        let operand = match self.operand {
+            Operand::Argument => String::new(),
+            Operand::Memory(None, distance) => format!(" {distance:x}"),
+            Operand::Memory(Some(register), distance) => format!(" {distance:x} {register:x}"),
+        };
+        let Site { point, byte, .. } = self;
+        _ = writeln!(table, "{point}\t{offset:x} {byte:x} {:x}{operand}", self.author as u8);
+    }
+}
+
+struct Function {
+    /// Without one, each site is named by its address.
+    name: Option<String>,
+    size: u64,
+}
+
+fn scan(file: &[u8]) -> Option<String> {
+    let elf = ElfFile64::<object::LittleEndian>::parse(file).ok()?;
+    let text = elf.section_by_name(".text")?;
+    let (language, mut functions) = functions(&elf, file);
+    if functions.is_empty() {
+        functions.insert(text.address(), Function { name: None, size: text.size() });
+    }
+    let targets = targets(&elf, &functions);
+    let mut table = String::new();
+    for (&address, Function { name, size }) in &functions {
+        let author = name.as_ref().map_or(Some(Author::Library), |name| language.author(name));
+        let code = text.data_range(address, *size).ok().flatten();
+        let Some((author, code)) = author.zip(code) else { continue };
+        // An unoptimised build loads a function's address some instructions before it calls it.
+        let mut loaded = None;
+        for instruction in Decoder::with_ip(64, code, address, DecoderOptions::NONE) {
+            let target = target(&instruction).and_then(|it| targets.get(&it)).copied();
+            let found = match instruction.mnemonic() {
+                Mnemonic::Call if instruction.op0_kind() == OpKind::Register => {
+                    let callee =
+                        loaded.filter(|(register, _)| *register == instruction.op0_register());
+                    callee.map(|(_, word)| (word, Operand::Argument))
+                }
+                Mnemonic::Call | Mnemonic::Jmp => target.map(|word| (word, Operand::Argument)),
+                Mnemonic::Mov | Mnemonic::Lea if instruction.op0_kind() == OpKind::Register => {
+                    let register = instruction.op0_register();
+                    loaded = target
+                        .map(|word| (register, word))
+                        .or(loaded.filter(|it| it.0 != register));
+                    None
+                }
+                _ => atomic(&instruction),
+            };
+            // A lock function would otherwise be a point again for each of its layers.
+            let is_inner =
+                |it: &(_, Operand)| it.1 == Operand::Argument && author == Author::Runtime;
+            if let Some((word, operand)) = found.filter(|it| !is_inner(it)) {
+                let function = name.clone().unwrap_or_else(|| format!("{:#x}", instruction.ip()));
+                let byte = code[(instruction.ip() - address) as usize];
+                let site = Site { point: format!("{word} in {function}"), author, byte, operand };
+                site.write(instruction.ip().wrapping_sub(elf.entry()), &mut table);
+            }
+        }
+    }
+    Some(table)
+}
+
+/// Returns the functions by their addresses.
+fn functions(
+    elf: &ElfFile64<'_, object::LittleEndian>,
+    file: &[u8],
+) -> (Language, BTreeMap<u64, Function>) {
+    if let Some(all) = crate::go::located(file) {
+        let information = elf.section_by_name(".go.buildinfo").and_then(|it| it.data().ok());
+        let module = information
+            .and_then(|it| it[memmem::find(it, b"\nmod\t")?..].split(|byte| *byte == b'\t').nth(1));
+        let functions = all.array_windows().map(|[(address, name), (next, _)]| {
+            (
+                *address,
+                Function { name: Some(names::plain_go(name)), size: next.saturating_sub(*address) },
+            )
+        });
+        let module = String::from_utf8_lossy(module.unwrap_or_default());
+        return (Language::Go(module.into_owned()), functions.collect());
+    }
+    let symbols = elf.symbols().filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
+    let functions = BTreeMap::from_iter(symbols.map(|symbol| {
+        let name = Some(names::plain(symbol.name().unwrap_or_default()));
+        (symbol.address(), Function { name, size: symbol.size() })
+    }));
+    let crates = functions.values().filter_map(|it| it.name.as_ref()?.strip_suffix("::main"));
+    let own = crates.into_iter().find(|name| !name.contains(':'));
+    (own.map_or(Language::C, |name| Language::Rust(name.to_owned())), functions)
+}
+
+/// Returns the word for each address through which code can call a lock function: its own, its slot in the GOT, and
+/// its entry in the PLT.
+fn targets(
+    elf: &ElfFile64<'_, object::LittleEndian>,
+    functions: &BTreeMap<u64, Function>,
+) -> BTreeMap<u64, &'static str> {
+    let word = |(address, it): (&u64, &Function)| {
+        Some((*address, names::synchronizes(it.name.as_ref()?)?))
+    };
+    let mut targets = BTreeMap::from_iter(functions.iter().filter_map(word));
+    let imported = |index| {
+        names::synchronizes(&names::plain(
+            elf.dynamic_symbol_table()?.symbol_by_index(index).ok()?.name().ok()?,
+        ))
+    };
+    for (slot, relocation) in elf.dynamic_relocations().into_iter().flatten() {
+        let word = match relocation.target() {
+            RelocationTarget::Symbol(index) => imported(index),
+            _ => targets.get(&(relocation.addend() as u64)).copied(),
+        };
+        targets.extend(word.map(|word| (slot, word)));
+    }
+    for section in PLT_SECTIONS.into_iter().filter_map(|name| elf.section_by_name(name)) {
+        let mut previous = Mnemonic::INVALID;
+        for jump in Decoder::with_ip(
+            64,
+            section.data().unwrap_or_default(),
+            section.address(),
+            DecoderOptions::NONE,
+        ) {
+            let word = target(&jump).and_then(|slot| targets.get(&slot)).copied();
+            let entry = jump.ip() - if previous == Mnemonic::Endbr64 { ENDBR_SIZE } else { 0 };
+            targets.extend(word.map(|word| (entry, word)));
+            previous = jump.mnemonic();
+        }
+    }
+    targets
+}
+
+/// Returns the address in the file that an instruction refers to.
+fn target(instruction: &Instruction) -> Option<u64> {
+    match instruction.op0_kind() {
+        OpKind::NearBranch64 => Some(instruction.near_branch_target()),
+        _ => instruction.is_ip_rel_memory_operand().then(|| instruction.ip_rel_memory_address()),
+    }
+}
+
+fn atomic(instruction: &Instruction) -> Option<(&'static str, Operand)> {
+    let exchanges =
+        instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory;
+    let base = instruction.memory_base();
+    // On the stack it is only a fence.
+    ((instruction.has_lock_prefix() || exchanges) && base != Register::RSP).then_some(())?;
+    let word = if instruction.mnemonic() == Mnemonic::Cmpxchg { "lock" } else { "atomic" };
+    let register = base.is_gpr64().then(|| base.number());
+    Some((word, Operand::Memory(register, instruction.memory_displacement64())))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+
+    #[inline(never)]
+    fn counts_twice(counter: &Mutex<u32>) {
+        let seen = *counter.lock().unwrap();
+        *counter.lock().unwrap() = seen + 1;
+    }
+
+    #[test]
+    fn table_of_this_program_has_its_locks() {
+        counts_twice(std::hint::black_box(&Mutex::new(0)));
+        let file = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        let elf = ElfFile64::parse(&file[..]).unwrap();
+        let (language, functions) = functions(&elf, &file);
+        let name = "harness_vtime::stalls::sites::tests::counts_twice";
+        assert!(functions.values().any(|it| it.name.as_deref() == Some(name)));
+        assert!(matches!(language, Language::Rust(own) if own == "harness_vtime"));
+
+        let table = scan(&file).unwrap();
+        let sites = Site::read_all(table.as_bytes(), |point| point.starts_with("lock in std::"));
+        assert!(!sites.is_empty() && sites.iter().all(|(_, site)| site.byte == 0xf0));
+        // Our own code gets no breakpoints.
+        assert!(!table.contains(name));
+        for length in [0, 64, 4096, file.len() - 1] {
+            assert_eq!(scan(&file[..length]), None);
+        }
+    }
+
+    #[test]
+    fn table_keeps_each_form_of_an_operand() {
+        for operand in
+            [Operand::Argument, Operand::Memory(None, 64), Operand::Memory(Some(0), u64::MAX)]
+        {
+            let site = Site {
+                point: "lock in a.(*B).C".into(),
+                author: Author::Library,
+                byte: 0xf0,
+                operand,
+            };
+            let mut table = String::new();
+            site.write(u64::MAX - 7, &mut table);
+            assert_eq!(Site::read_all(table.as_bytes(), |_| true), [(u64::MAX - 7, site)]);
+        }
+    }
+}
