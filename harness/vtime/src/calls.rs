@@ -177,6 +177,18 @@ impl Call {
             )
     }
 
+    /// Returns which argument of such a call is its first path.
+    pub fn path_argument(self) -> Option<usize> {
+        use Call::*;
+        match self {
+            open | creat | stat | lstat | truncate | mkdir | rmdir | link | symlink | unlink
+            | rename => Some(0),
+            openat | openat2 | newfstatat | statx | mkdirat | linkat | unlinkat | renameat
+            | renameat2 => Some(1),
+            _ => None,
+        }
+    }
+
     /// Returns whether the call changes the time of a file in another way than [`Call::sends`].
     fn changes_time(self) -> bool {
         use Call::*;

@@ -360,6 +360,7 @@ fn race_in_a_command_alone_is_found_and_replayed() {
     let line = format!("anatomy search --alone -- python3 {SHOP}/../it/threads/wallet.py");
     let text = project.run(&line, 1, &["violation", "stall a thread of command at its"]);
     project.run(after(&text, "replay with: "), 1, &["violation"]);
+    project.run("anatomy search --alone -- true", 1, &["no thread could be stalled"]);
     let fixed = line.replace("--alone", "--alone --env FIXED=1 --schedules 10");
     project.run(&fixed, 0, &["no finding in 10 runs", "calls and loops of Python"]);
 }

@@ -31,6 +31,8 @@ pub(super) struct State {
     pub is_exhausted: bool,
     /// The files whose data a failed sync has dropped, until someone reports them.
     pub dropped: Vec<PathBuf>,
+    /// What such a sync does to a file.
+    pub failed_sync: Damage,
     /// Their inodes, until their descriptors know.
     pub failed: Vec<u64>,
     /// The end of the space that `fallocate` has given to a file.
@@ -59,6 +61,7 @@ impl State {
             now: Moment::default(),
             is_exhausted: false,
             dropped: Vec::new(),
+            failed_sync: Damage::Zeros,
             failed: Vec::new(),
             allocated: BTreeMap::new(),
             flushes: Arc::default(),
@@ -128,7 +131,7 @@ impl State {
             let Some(content) = self.contents.remove(inode) else { continue };
             let Some(place) = finder.find(*inode, &content.path) else { continue };
             let unused = &mut fastrand::Rng::with_seed(0);
-            if content.damage(&files::open(&place)?, Damage::Zeros, unused)? != Lost::Nothing {
+            if content.damage(&files::open(&place)?, self.failed_sync, unused)? != Lost::Nothing {
                 self.dropped.push(content.path);
                 self.failed.push(*inode);
             }

@@ -3,7 +3,7 @@
 //! A stalled thread is in a stop of `ptrace`, before its instruction or its call.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use super::Scheduler;
 use super::signals::bit;
@@ -22,6 +22,14 @@ const FRAME_MAX: u64 = 1 << 16;
 /// The register in which Go keeps the goroutine.
 const GOROUTINE: usize = 14;
 const REPORT_MAX: u64 = 4096;
+const QUOTE_MAX: u64 = 400;
+
+/// What a report says about a stalled thread, besides or in place of its stack.
+enum Place {
+    Site,
+    Call(String),
+    Python(String),
+}
 
 impl Scheduler {
     /// Gives the program its watcher, from now on.
@@ -58,13 +66,43 @@ impl Scheduler {
         let point = &format!("{name:?}");
         let visit = Visit {
             author: Author::Library,
-            object: call.arguments[0],
+            object: hash(self.subject(index, name, call.arguments)),
             ..self.visit(index, point, Mechanism::Call, name as u64)
         };
         match self.judge(&visit) {
-            stall @ Verdict::Stall(_) => self.stall_call(index, call, stall, None).map(|()| true),
+            stall @ Verdict::Stall(_) => {
+                let place = Place::Call(self.describe_call(index, name, call.arguments));
+                self.stall_call(index, call, stall, place).map(|()| true)
+            }
             Verdict::Pass | Verdict::Forget => Ok(false),
         }
+    }
+
+    /// Returns the path or the descriptor that a call is about.
+    fn subject(&self, index: usize, call: Call, arguments: [u64; 6]) -> String {
+        let path =
+            call.path_argument().and_then(|it| self.process(index).read_path(arguments[it]).ok());
+        path.map_or_else(|| (arguments[0] as i32).to_string(), |path| path.display().to_string())
+    }
+
+    /// A runtime with a JIT has no useful stack, but a log line tells where it is.
+    fn describe_call(&self, index: usize, call: Call, arguments: [u64; 6]) -> String {
+        let length = if matches!(call, Call::write | Call::sendto) {
+            arguments[2].min(QUOTE_MAX)
+        } else {
+            0
+        };
+        let mut bytes = vec![0; length as usize];
+        _ = self.process(index).read(arguments[1], &mut bytes);
+        let text = if bytes.is_empty() {
+            String::new()
+        } else {
+            format!(
+                ", \"{}\"",
+                String::from_utf8_lossy(&bytes).replace(char::is_control, " ").trim_end()
+            )
+        };
+        format!("{call:?}({}{text})", self.subject(index, call, arguments))
     }
 
     /// Handles a write of the hook: a report with five fields, or else its switch.
@@ -86,17 +124,21 @@ impl Scheduler {
         };
         let function =
             function.replace(|it: char| !it.is_alphanumeric() && !"._-".contains(it), "");
-        let mut site = DefaultHasher::new();
-        (offset, line).hash(&mut site);
         let point = &format!("{word} in {function}");
         let author = if author == "own" { Author::Own } else { Author::Library };
-        match self
-            .judge(&Visit { author, ..self.visit(index, point, Mechanism::Python, site.finish()) })
-        {
+        match self.judge(&Visit {
+            author,
+            ..self.visit(index, point, Mechanism::Python, hash((offset, line)))
+        }) {
             Verdict::Pass => self.release(index, Reply::Return(1)),
             Verdict::Forget => self.release(index, Reply::Return(0)),
             stall => {
-                return self.stall_call(index, call, stall, Some(format!("{function} at {line}")));
+                return self.stall_call(
+                    index,
+                    call,
+                    stall,
+                    Place::Python(format!("{function} at {line}")),
+                );
             }
         }
         Ok(())
@@ -122,7 +164,7 @@ impl Scheduler {
                 _ = self.process(index).write(registers.rip, &[site.byte]);
                 self.resume(index, 0);
             }
-            stall => self.stall(index, stall, registers, None),
+            stall => self.stall(index, stall, registers, Place::Site),
         }
         Ok(true)
     }
@@ -174,7 +216,7 @@ impl Scheduler {
         index: usize,
         call: Notification,
         stall: Verdict,
-        place: Option<String>,
+        place: Place,
     ) -> Result<(), Error> {
         match self.take_back(index, call) {
             Ok(registers) => self.stall(index, stall, registers, place),
@@ -183,16 +225,17 @@ impl Scheduler {
         Ok(())
     }
 
-    /// `place` replaces the native stack.
-    fn stall(&mut self, index: usize, stall: Verdict, registers: Registers, place: Option<String>) {
+    fn stall(&mut self, index: usize, stall: Verdict, registers: Registers, place: Place) {
         let Verdict::Stall(is_over) = stall else { unreachable!("the caller has matched it") };
         self.hold(index, Wait::Stall(is_over), None);
         // Go reads its clock in another way while a thread is stopped.
         self.clock_number += 1;
         let process = &self.processes[&self.threads[index].pid];
+        let native = || Code::of(process).stack(registers).lines();
         let stack = || match &place {
-            Some(place) => vec![place.clone()],
-            None => Code::of(process).stack(registers).lines(),
+            Place::Site => native(),
+            Place::Call(call) => [vec![call.clone()], native()].concat(),
+            Place::Python(line) => vec![line.clone()],
         };
         self.watcher.as_mut().expect("it has given the verdict").stalled(&stack);
     }
@@ -256,4 +299,8 @@ fn object(operand: Operand, registers: Registers, is_go: bool) -> u64 {
         }
         Operand::Argument => registers.rdi,
     }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }

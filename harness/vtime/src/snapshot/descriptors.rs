@@ -117,6 +117,12 @@ impl Descriptors {
         }
         saved.assign_epolls()?;
         saved.save_contents(&files)?;
+        // A wait in `select` has a copy of a listener. That would keep an overlay from forgetting the listener's directory.
+        for slot in &saved.own {
+            if let Object::Listener(listener) = &saved.descriptions[slot.description].object {
+                replace_descriptor(slot.number, listener.create()?.as_fd())?;
+            }
+        }
         Ok(saved)
     }
 

@@ -78,7 +78,7 @@ pub struct Visit<'a> {
     pub site: u64,
     /// Identifies the thread or the goroutine.
     pub thread: u64,
-    /// The address of the lock, the descriptor of the call, or else the site.
+    /// The address of the lock, a hash of the call's path or descriptor, or else the site.
     pub object: u64,
     /// Two visits of a thread have the same number if no thread has waited in between.
     pub turn: u64,

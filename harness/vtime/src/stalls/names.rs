@@ -27,9 +27,9 @@ const PRIMITIVES: [&str; 19] = [
 /// The ends of those that take a lock, without case and underscores.
 const LOCKS: [&str; 5] = ["lock", "lockowned", "lockguard", "read", "write"];
 /// The beginnings of the last parts of those that read or change shared data in one step.
-const ATOMICS: [&str; 14] = [
-    "load", "store", "swap", "compare", "exchange", "fetch", "add", "operator", "send", "trysend",
-    "tryrecv", "insert", "remove", "contains",
+const ATOMICS: [&str; 11] = [
+    "load", "store", "swap", "compare", "exchange", "fetch", "add", "operator", "insert", "remove",
+    "contains",
 ];
 const GO_CHANNELS: [&str; 4] =
     ["runtime.chansend1", "runtime.closechan", "runtime.selectnbsend", "runtime.selectnbrecv"];
@@ -108,13 +108,14 @@ fn fits_name(letter: char) -> bool {
 /// Returns the word for a call of this function, if that is a point.
 pub(super) fn synchronizes(name: &str) -> Option<&'static str> {
     if GO_CHANNELS.contains(&name) {
-        return Some("atomic");
+        return Some("channel");
     }
     PRIMITIVES.iter().find(|it| name.starts_with(*it))?;
     let last = name.rsplit([':', '.']).next()?.replace('_', "").to_lowercase();
     let locks = LOCKS.iter().any(|it| last.ends_with(it)) && !last.ends_with("unlock");
     let is_atomic = ATOMICS.iter().any(|it| last.starts_with(it));
-    locks.then_some("lock").or(is_atomic.then_some("atomic"))
+    let is_channel = ["send", "trysend", "tryrecv"].contains(&&*last);
+    locks.then_some("lock").or(is_channel.then_some("channel")).or(is_atomic.then_some("atomic"))
 }
 
 pub(super) fn waits_for_lock(name: &str) -> bool {
@@ -190,6 +191,8 @@ mod tests {
             ("sync.(*RWMutex).RLock", Some("lock")),
             ("core::sync::atomic::Atomic::fetch_add", Some("atomic")),
             ("sync.(*Map).Store", Some("atomic")),
+            ("runtime.chansend1", Some("channel")),
+            ("std::sync::mpsc::Sender::send", Some("channel")),
             ("pthread_mutex_unlock", None),
             ("sync.(*RWMutex).RUnlock", None),
             ("std::sync::poison::mutex::MutexGuard::deref", None),

@@ -19,6 +19,10 @@ const LINES_MAX: usize = 4;
 /// A thread that waits for a lock has the lock function among this many frames.
 const WAIT_DEPTH: usize = 6;
 
+/// How a function of Go sets its frame pointer within its first bytes: `mov %rsp, %rbp`, and `lea` before Go 1.21.
+const FRAMES: [&[u8]; 3] = [b"\x48\x89\xe5", b"\x48\x8d\x6c\x24", b"\x48\x8d\xac\x24"];
+const PROLOGUE_MAX: usize = 64;
+
 /// The files with code in a process.
 pub(crate) struct Code<'p> {
     process: &'p Process,
@@ -85,19 +89,41 @@ impl<'p> Code<'p> {
 
     pub fn stack(&self, registers: Registers) -> Stack {
         let [pointer, base] = registers.stack();
-        let first = UnwindRegsX86_64::new(registers.rip, pointer, base);
         let mut read = |address| self.process.read_words(address).map(|[word]| word).map_err(drop);
+        // Go has only frame pointers, which skip the caller of a function without a frame.
+        let caller = read(pointer).ok().filter(|_| self.lacks_frame(registers.rip) == Some(true));
+        let (address, pointer) =
+            caller.map_or((registers.rip, pointer), |it| (it.wrapping_sub(1), pointer + 8));
+        let first = UnwindRegsX86_64::new(address, pointer, base);
         let mut cache = CacheX86_64::<_>::new();
-        let mut frames = self.unwinder.iter_frames(registers.rip, first, &mut cache, &mut read);
+        let mut frames = self.unwinder.iter_frames(address, first, &mut cache, &mut read);
         let addresses = std::iter::from_fn(|| frames.next().ok()?).take(DEPTH_MAX);
-        Stack(addresses.filter_map(|it| self.describe(it.address_for_lookup())).flatten().collect())
+        let addresses = caller
+            .map(|_| registers.rip)
+            .into_iter()
+            .chain(addresses.map(|it| it.address_for_lookup()));
+        Stack(addresses.filter_map(|it| self.describe(it)).flatten().collect())
+    }
+
+    fn lacks_frame(&self, address: u64) -> Option<bool> {
+        let (symbols, shift) = self.symbols(address).filter(|_| self.process.is_go())?;
+        let start =
+            symbols.find_symbol_info(address.wrapping_sub(shift))?.address().wrapping_add(shift);
+        let mut code = [0; PROLOGUE_MAX];
+        self.process.read(start, &mut code).ok()?;
+        let executed = &code[..PROLOGUE_MAX.min((address - start) as usize)];
+        Some(FRAMES.iter().all(|it| memchr::memmem::find(executed, it).is_none()))
+    }
+
+    fn symbols(&self, address: u64) -> Option<(&Loader, u64)> {
+        let file = self.files.iter().find(|it| it.addresses.contains(&address))?;
+        Some((file.symbols.get_or_init(|| Loader::new(&file.path).ok()).as_ref()?, file.shift))
     }
 
     /// Returns the function at an address, after those that are inlined there.
     fn describe(&self, address: u64) -> Option<Vec<(String, Option<String>)>> {
-        let file = self.files.iter().find(|it| it.addresses.contains(&address))?;
-        let symbols = file.symbols.get_or_init(|| Loader::new(&file.path).ok()).as_ref()?;
-        let address = address.wrapping_sub(file.shift);
+        let (symbols, shift) = self.symbols(address)?;
+        let address = address.wrapping_sub(shift);
         let plain = if self.process.is_go() { names::plain_go } else { names::plain };
         let mut frames = symbols.find_frames(address).ok()?;
         let described = std::iter::from_fn(|| frames.next().ok()?).filter_map(|frame| {

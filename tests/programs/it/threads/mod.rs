@@ -55,6 +55,14 @@ fn c(name: &str) -> Program {
     compiled(&["cc", "-std=c2x", "-O2", "-g", "-Wall", "-Wextra", "-Werror", "-pthread"], name)
 }
 
+fn rust(name: &str) -> Program {
+    compiled(&["rustc", "--edition=2024", "-Dwarnings"], name)
+}
+
+fn java(name: &str) -> Program {
+    Program::new("java").args(["-XX:TieredStopAtLevel=1", "-Xshare:auto"]).arg(source(name))
+}
+
 fn go(name: &str) -> Program {
     compiled(&["go", "build"], name)
 }
@@ -114,4 +122,10 @@ races! {
     oversold_seats_in_c ["cc"] c("seats.c") => command;
     second_session_in_go ["go"] go("sessions.go") => races::user_keeps_a_session;
     lost_deposit_in_python ["python3"] python("wallet.py") => command;
+
+    stale_cache_fill ["rustc"] rust("stale_cache_fill.rs") => command;
+    lost_wakeup_in_c ["cc"] c("lost_wakeup_mailer.c") => command;
+    dropped_job_in_go ["go"] go("shutdown_drops_job.go") => command;
+    shared_connection_in_python ["python3"] python("pool_shares_connection.py") => command;
+    second_start_in_java ["java"] java("LazyStartTwice.java") => command;
 }

@@ -89,6 +89,23 @@ fn warm_runs_with_stalls_equal_cold_ones() {
 }
 
 #[test]
+fn stack_has_the_caller_of_a_function_without_a_frame_and_the_text_of_a_write() {
+    require!("go");
+    let program = go("frames.go");
+    for (point, lines) in [
+        ("atomic in main.leaf", ["in main.leaf at", "in main.middle at", "in main.main at"]),
+        ("write", ["in write(1, \"password=***", "in main.main at", "exit status 1"]),
+    ] {
+        let pin = format!("stall a thread of app at its 1st {point}, for 10ms");
+        let failure = sim()
+            .schedule(&pin)
+            .try_run(async |sim| command(sim, program.clone()).await)
+            .unwrap_err();
+        lines.iter().for_each(|line| assert_contains(&failure, line));
+    }
+}
+
+#[test]
 fn heal_ends_a_stall() {
     require!();
     let pin = "stall a thread of api at its 1st sendto, for 45s";

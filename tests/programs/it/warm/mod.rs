@@ -105,6 +105,24 @@ serve({'use': lambda _: open('new', 'a').write('x')})";
     });
 }
 
+#[test]
+fn listener_in_a_directory_that_a_boot_removes_starts_warm() {
+    require!(PYTHON);
+    let script = "import os, select, socket, threading; from server import serve
+os.makedirs('/tmp/own', exist_ok=True)
+listener = socket.socket(socket.AF_UNIX); listener.bind('/tmp/own/socket'); listener.listen()
+threading.Thread(target=select.select, args=([listener], [], [])).start()
+serve({'use': lambda _: os.listdir('/tmp/own')})";
+    verify(|| {
+        let search = sim().budget(6).search(async |sim| {
+            sim.program("app", python(script)).await;
+            sim.chaos("app", &[Chaos::PowerLoss]);
+            note_response(sim, "/use/once").await
+        });
+        assert_warm(&search, 3);
+    });
+}
+
 fn which(name: &str) -> std::path::PathBuf {
     let path = std::env::var_os("PATH").unwrap();
     std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.exists()).unwrap()

@@ -18,6 +18,8 @@ pub(crate) use self::postgres::{cancellation, termination};
 pub(crate) use self::replaceable::Execution;
 pub use self::secrets::hide;
 pub(crate) use self::secrets::hide_bytes;
+#[cfg(feature = "programs")]
+pub(crate) use self::secrets::show;
 pub(crate) use self::words::{contains, head, readable_text, stable_words, words};
 
 /// What one write to a connection says.

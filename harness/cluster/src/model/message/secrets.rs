@@ -26,7 +26,7 @@ pub(super) fn is_harmless(value: &[u8]) -> bool {
 }
 
 /// Like [`shorten`], without credentials.
-pub(super) fn show(text: &str, length: usize) -> String {
+pub(crate) fn show(text: &str, length: usize) -> String {
     shorten(&hide(&shorten(text, length + LOOKAHEAD)), length)
 }
 

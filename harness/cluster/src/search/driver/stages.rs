@@ -31,6 +31,7 @@ use crate::search::shared::trace::Trace;
 
 const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
                                 before the target does its work, and allow at least 2 runs";
+const NO_RIVALS: &str = "no thread could be stalled, because none has passed a point while its program had another thread or process";
 const OUT_OF_TIME: &str =
     "the search was stopped early by `real_time_limit`, before a fault had an effect; raise it";
 const STUCK: &str = "a run got stuck after a fault had stopped a `spawn_blocking` job, which keeps its locks. \
@@ -193,6 +194,13 @@ impl Searcher<'_> {
         let harmless = (needs_faults && !self.has_injected && !is_shared).then(|| {
             match summary.is_out_of_time {
                 true => inconclusive(OUT_OF_TIME),
+                false
+                    if first.trace.points.is_empty()
+                        && first.trace.has_points()
+                        && summary.stalls.candidates == 0 =>
+                {
+                    inconclusive(NO_RIVALS)
+                }
                 false => format!("{NOTHING_INJECTED}{}", summary.describe_gaps()),
             }
         });

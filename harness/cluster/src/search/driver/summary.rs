@@ -94,11 +94,15 @@ impl Search {
             let Search { inputs, baselines, .. } = self;
             text += &format!("\n  different inputs: {inputs}; also with faults: {baselines}");
         }
-        text += &format!(
-            "\n  reads, writes and syncs in the baseline: {calls}; distinct moments for a fault: {points_without_repeats}\
-             \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}\
-             \n  without faults, but with split reads and in other orders: {variations}"
-        );
+        let has_only_stalls = singles.candidates == 0 && self.stalls.candidates > 0;
+        if !has_only_stalls {
+            text += &format!(
+                "\n  reads, writes and syncs in the baseline: {calls}; distinct moments for a fault: {points_without_repeats}\
+             \n  single faults: {singles}; pairs: {pairs}; triples: {triples}; random schedules: {random}"
+            );
+        }
+        text +=
+            &format!("\n  without faults, but with split reads and in other orders: {variations}");
         if !self.stall_kinds.is_empty() {
             let describe = |(victim, kinds): (_, &BTreeSet<String>)| {
                 format!("{victim} at {}", Vec::from_iter(kinds.iter().cloned()).join(", "))

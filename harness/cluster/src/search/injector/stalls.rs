@@ -11,6 +11,7 @@ use super::windows::Exposure;
 use super::{FaultIndex, Injector, injector};
 use crate::faults::victim::Injection;
 use crate::model::kinds::Action;
+use crate::model::message::show;
 use crate::model::schedule::{Call, Moment};
 use crate::search::shared::counter::Counter;
 use crate::search::shared::stalls::{Rivals, Stalls, Visited, rank};
@@ -19,9 +20,10 @@ use crate::state::{self, config};
 
 /// A visit costs as much as three system calls, so a busy point is watched only this often, in own and in other code.
 const VISITS_MAX: [u32; 2] = [64, 16];
+const LINE_MAX: usize = 200;
 const RECORDS_MAX: usize = 20_000;
 /// A report names this many of the points that other threads pass during a stall.
-const OVERTAKERS_MAX: usize = 4;
+const OVERTAKERS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Visits {
@@ -154,7 +156,10 @@ impl Watcher for Watch {
         {
             self.record(&injector, visit, nth);
         }
-        if config().detail.has_report && visit.author == Author::Own {
+        if config().detail.has_report
+            && visit.author != Author::Runtime
+            && visit.mechanism != Mechanism::Call
+        {
             self.note_overtaker(&injector, visit);
         }
         // Python's memory depends on this answer, so what the run records must not decide it.
@@ -165,7 +170,9 @@ impl Watcher for Watch {
 
     fn stalled(&mut self, stack: &dyn Fn() -> Vec<String>) {
         if config().detail.has_report {
-            stack().into_iter().for_each(|line| report().detail(format!("  in {line}")));
+            stack()
+                .into_iter()
+                .for_each(|line| report().detail(format!("  in {}", show(&line, LINE_MAX))));
         }
     }
 }

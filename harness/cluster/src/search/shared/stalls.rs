@@ -40,7 +40,7 @@ pub(crate) struct StallPoint {
     /// Whether it deserves a run that another kind of fault could have.
     pub is_promising: bool,
     /// How much later another thread has used the same lock, if one has.
-    pub rival: Duration,
+    pub rival: Option<Duration>,
 }
 
 #[cfg(feature = "programs")]
@@ -99,7 +99,7 @@ mod ranking {
                 class,
                 cost: cost + (earlier + 1).ilog2(),
                 is_promising: cost <= PROMISING_COST_MAX && earlier < PROMISING_REPEATS,
-                rival: rival.map_or_default(|(_, it)| it.at - visit.at),
+                rival: rival.map(|(_, it)| it.at - visit.at),
             });
         }
         points.sort_by_key(|point| (!point.is_promising, point.cost));
@@ -125,7 +125,7 @@ mod ranking {
         });
         let ranked = rank(&Vec::from_iter(visits)).into_iter().map(|point| {
             let Moment::Call(second, _) = point.moment else { unreachable!() };
-            (second, point.cost, point.rival.as_secs())
+            (second, point.cost, point.rival.unwrap_or_default().as_secs())
         });
         assert_eq!(Vec::from_iter(ranked), [(2, 0, 1), (4, 0, 0), (0, 1, 3), (3, 2, 0), (1, 3, 0)]);
     }

@@ -91,7 +91,10 @@ impl Programs {
         let directory = self.data_directory(unit);
         let drive = self.new_drive(&directory)?;
         drive.host.replace(unit.host.clone());
-        drive.is_repaired.set(drive.is_repaired.get() || program.is_repaired);
+        if program.is_repaired {
+            drive.is_repaired.set(true);
+            drive.machine.disk.cut_dropped_data();
+        }
         let is_new = drive.contents.borrow_mut().insert(content.id());
         let now = Duration::from_nanos(world().wall().0 as u64);
         if is_new {

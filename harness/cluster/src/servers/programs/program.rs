@@ -41,7 +41,7 @@ pub struct Program {
     pub(super) runs_forever: bool,
     /// Files on the disk that are removed before each start.
     pub(super) stale_files: Vec<PathBuf>,
-    /// Whether an administrator would cut the zeros that a power loss can leave off its log.
+    /// Whether an administrator would cut the zeros that a power loss or a failed sync can leave off its log.
     pub(super) is_repaired: bool,
     /// Why a recipe cannot run.
     pub(super) problem: Option<String>,

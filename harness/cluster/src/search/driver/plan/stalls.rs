@@ -1,10 +1,11 @@
 //! Plans the runs that stall a thread, alone or after another fault.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::model::kinds::Action;
 use crate::model::schedule::{Fault, Schedule};
-use crate::search::shared::durations::{Durations, is_instant};
+use crate::search::shared::durations::{Durations, is_instant, whole_millis};
 use crate::search::shared::points::Class;
 use crate::search::shared::stalls::StallPoint;
 use crate::search::shared::trace::Trace;
@@ -42,16 +43,20 @@ impl Unplanned {
         for StallPoint { victim, moment, cost, is_promising, rival, .. } in
             points.iter().filter(is_wanted)
         {
-            let mut schedule = Schedule { watches_threads: false, ..base.clone() };
-            let duration = self.durations.overtaking(*rival);
-            schedule.faults.push(Fault::new(
-                Action::Stall,
-                victim.clone(),
-                moment.clone(),
-                duration,
-            ));
-            self.schedules.push(((!is_promising, *cost), schedule));
-            self.candidates += 1;
+            // Most races need a rival that finishes its work, but some need one that is in the middle of it.
+            let whole = (self.durations.overtaking(rival.unwrap_or_default()), *cost);
+            let partial = rival.map(|gap| (whole_millis(gap) + Duration::from_millis(1), cost + 1));
+            for (duration, cost) in [whole].into_iter().chain(partial.filter(|it| it.0 < whole.0)) {
+                let mut schedule = Schedule { watches_threads: false, ..base.clone() };
+                schedule.faults.push(Fault::new(
+                    Action::Stall,
+                    victim.clone(),
+                    moment.clone(),
+                    duration,
+                ));
+                self.schedules.push(((!is_promising, cost), schedule));
+                self.candidates += 1;
+            }
         }
         self.known.extend(points.iter().map(|point| point.class));
         self.schedules.sort_by_key(|(order, _)| *order);
@@ -77,8 +82,7 @@ pub(crate) fn first_faults(
         let mut victims = BTreeSet::new();
         let points = baseline.points.iter().filter(|point| point.actions.contains(&action));
         for point in points.filter(|point| victims.insert(&point.victim)) {
-            let duration =
-                if is_instant(point, action) { Default::default() } else { durations.short };
+            let duration = if is_instant(point, action) { Duration::ZERO } else { durations.short };
             let fault = Fault::new(action, point.victim.clone(), point.moment.clone(), duration);
             schedules.push(Schedule { faults: vec![fault], ..base.clone() });
         }
