@@ -145,8 +145,9 @@ impl Builder {
     ) -> Trial {
         let Order { schedule, detail, guidance } = order.clone();
         let seed = schedule.seed.unwrap_or(self.config.seed);
-        let config = Config { schedule: Some(schedule), detail, guidance, ..self.config.clone() };
-        Trial::new(Builder { config, ..self.clone() }.execute_traced(seed, replay, test))
+        let mut builder = self.clone();
+        builder.config = Config { schedule: Some(schedule), detail, guidance, ..builder.config };
+        Trial::new(builder.execute_traced(seed, replay, test))
     }
 
     /// Initialises the simulated servers' statics, so that each forked run need not.

@@ -31,6 +31,7 @@ pub(crate) struct Config {
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,
     pub detail: Detail,
+    #[cfg_attr(not(feature = "programs"), expect(dead_code, reason = "only a suite needs it"))]
     pub guidance: Guidance,
     /// It replaces `ANATOMY_ARTIFACTS`.
     pub artifacts: Option<PathBuf>,

@@ -8,6 +8,13 @@ from __future__ import annotations
 
 import os
 import sys
+from types import (
+    BuiltinMethodType,
+    CodeType,
+    FunctionType,
+    MethodDescriptorType,
+    MethodType,
+)
 
 DESCRIPTOR = 0x7FFFA11E
 # Generators and coroutines do not begin to run when they are called.
@@ -15,21 +22,21 @@ SUSPENDED = 0x2A0
 # The interpreter inlines these, without looking for other threads.
 INLINED = ("len", "isinstance", "type", "append")
 STANDARD = os.path.dirname(os.__file__)
-Code = type((lambda: None).__code__)
-Builtins = (type(len), type(dict.get))
+BUILTINS = (BuiltinMethodType, MethodDescriptorType)
 
 # The simulation sets this byte when chaos begins.
 is_on = bytearray(1)
+forgotten: set[tuple[CodeType, int]] = set()
 
 
-def author(code: Code) -> str | None:
+def author(code: CodeType) -> str | None:
     path = code.co_filename
     if "-packages/" in path:
         return "library"
     return None if path.startswith((STANDARD, "<frozen")) else "own"
 
 
-def report(word: str, code: Code, offset: int) -> object:
+def report(word: str, code: CodeType, offset: int) -> object:
     module = os.path.splitext(code.co_filename)[0].removesuffix("/__init__")
     name = code.co_qualname.replace(".<locals>", "")
     line = next(it for start, end, it in code.co_lines() if start <= offset < end)
@@ -39,29 +46,33 @@ def report(word: str, code: Code, offset: int) -> object:
     return None if os.write(DESCRIPTOR, text) else sys.monitoring.DISABLE
 
 
-def on_call(code: Code, offset: int, callee: object, _: object) -> object:
+def is_switching_builtin(callee: object) -> bool:
+    # `isinstance` would ask a proxy object for its class, which can run its code.
+    return type(callee) in BUILTINS and getattr(callee, "__name__", "") not in INLINED
+
+
+def on_call(code: CodeType, offset: int, callee: object, _: object) -> object:
     if author(code) is None:
         return sys.monitoring.DISABLE
     if not is_on[0]:
         return None
-    if type(callee) in Builtins:
+    if is_switching_builtin(callee):
         # The switch comes after the call.
-        is_over = callee.__name__ in INLINED or (code, offset) in forgotten
-        return sys.monitoring.DISABLE if is_over else None
-    function = callee.__func__ if type(callee) is Method else callee
-    if type(function) is not type(on_call) or function.__code__.co_flags & SUSPENDED:
+        return sys.monitoring.DISABLE if (code, offset) in forgotten else None
+    function = callee.__func__ if type(callee) is MethodType else callee
+    if type(function) is not FunctionType or function.__code__.co_flags & SUSPENDED:
         return sys.monitoring.DISABLE
     return report("call", code, offset)
 
 
-def on_return(code: Code, offset: int, callee: object, _: object) -> None:
-    is_point = is_on[0] and type(callee) in Builtins and callee.__name__ not in INLINED
+def on_return(code: CodeType, offset: int, callee: object, _: object) -> None:
+    is_point = is_on[0] and is_switching_builtin(callee)
     # Only the event before the call can turn this one off.
     if is_point and author(code) and report("call", code, offset):
         forgotten.add((code, offset))
 
 
-def on_jump(code: Code, offset: int, target: int) -> object:
+def on_jump(code: CodeType, offset: int, target: int) -> object:
     if target > offset or author(code) is None:
         return sys.monitoring.DISABLE
     return report("loop", code, offset) if is_on[0] else None
@@ -92,8 +103,6 @@ def run_hidden_module() -> None:
         sys.modules.setdefault(__name__, own)
 
 
-Method = type(on_call.__get__(is_on))
-forgotten: set[tuple[Code, int]] = set()
 run_hidden_module()
 if hasattr(sys, "monitoring"):
     watch()

@@ -145,7 +145,7 @@ fn gateway() -> io::Result<()> {
             (link.take().ok_or(io::ErrorKind::NotConnected)?, String::new());
         stream.write_all(format!("SET {key} {generation}\r\n").as_bytes())?;
         BufReader::new(&stream).read_line(&mut reply)?;
-        *link = Some(stream).filter(|_| !reply.is_empty());
+        *link = (!reply.is_empty()).then_some(stream);
         Ok(reply)
     })
 }

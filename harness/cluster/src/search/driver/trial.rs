@@ -64,6 +64,7 @@ impl Deadline {
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     /// The number of finished runs.
+    #[cfg_attr(not(feature = "images"), expect(dead_code, reason = "only the command shows it"))]
     pub runs: usize,
     /// What it does now.
     pub text: String,

@@ -29,10 +29,6 @@ pub(super) enum Sender {
         expect(dead_code, reason = "only Compose has health checks")
     )]
     HealthCheck,
-    #[cfg_attr(
-        not(feature = "kubernetes"),
-        expect(dead_code, reason = "only Kubernetes has a kubelet")
-    )]
     Kubelet,
 }
 
