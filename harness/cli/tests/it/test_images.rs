@@ -175,7 +175,9 @@ fn only_the_hooks_for_the_installation_of_a_chart_are_created() {
     }
     let check = "size(objects.jobs) == 1 && objects.jobs[0].status.succeeded == 1";
     let test = "--install pods/plain.yaml --install pods/chart.yaml --image 'sleep 100000'";
-    shell(&format!("{ONCE} {test} --check \"{check}\"")).assert(0, &["no violation"]);
+    let test = format!("{ONCE} {test} --check \"{check}\"");
+    shell(&test).assert(2, &["the hook Job prepare has not run"]);
+    shell(&format!("{test} --skip-check missing-code")).assert(0, &["no violation"]);
 }
 
 #[test]
