@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use harness_env::disk::{Disk, File, Open};
 use turmoil_fs::shim::std::fs;
 
-use super::unsynced::{Description, Unsynced};
 use crate::model::ids::MachineId;
+use crate::model::unsynced::{Description, Unsynced};
 use crate::state::current::{self, is_driving};
 use crate::state::io_events::{self, Operation, stop_if_interrupted};
 use crate::state::with_state;

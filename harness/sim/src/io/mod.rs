@@ -7,4 +7,3 @@ pub(crate) mod disk;
 pub(crate) mod driver;
 pub(crate) mod tcp;
 pub(crate) mod udp;
-pub(crate) mod unsynced;

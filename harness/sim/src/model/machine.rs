@@ -105,7 +105,7 @@ pub(crate) struct Machine {
     /// Names that a rename or a removal has freed, but not yet durably.
     pub freed_names: BTreeSet<PathBuf>,
     /// The files by their paths.
-    pub unsynced: std::collections::BTreeMap<PathBuf, crate::io::unsynced::Unsynced>,
+    pub unsynced: std::collections::BTreeMap<PathBuf, super::unsynced::Unsynced>,
     /// The instant at which each core becomes free.
     pub cores: Vec<Instant>,
     /// The factor by which each use of a core takes longer. 1.0 is normal.

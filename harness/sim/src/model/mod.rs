@@ -6,3 +6,4 @@ pub(crate) mod ids;
 pub(crate) mod link;
 pub(crate) mod machine;
 pub(crate) mod record;
+pub(crate) mod unsynced;

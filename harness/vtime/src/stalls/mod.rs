@@ -13,6 +13,7 @@
 mod names;
 mod sites;
 pub(crate) mod stack;
+mod symbols;
 
 use std::io;
 use std::path::Path;

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::ops::Range;
 
-use addr2line::Loader;
 use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
 use framehop::{ExplicitModuleSectionInfo, Module};
 use object::read::elf::ElfFile64;
@@ -11,6 +10,7 @@ use object::{LittleEndian, Object, ObjectSection, ObjectSegment, ReadCache};
 
 use super::Author;
 use super::names::{self, Language};
+use super::symbols::{Frame, Symbols};
 use crate::kernel::Registers;
 use crate::process::Process;
 
@@ -35,11 +35,11 @@ struct Mapped {
     /// An address in the process, minus the same one in the file.
     shift: u64,
     path: String,
-    symbols: std::cell::OnceCell<Option<Loader>>,
+    symbols: std::cell::OnceCell<Option<Symbols>>,
 }
 
 /// The functions of a thread from the inside out, each with its file and line if those are known.
-pub(crate) struct Stack(Vec<(String, Option<String>)>);
+pub(crate) struct Stack(Vec<Frame>);
 
 impl<'p> Code<'p> {
     pub fn of(process: &'p Process) -> Self {
@@ -107,35 +107,23 @@ impl<'p> Code<'p> {
 
     fn lacks_frame(&self, address: u64) -> Option<bool> {
         let (symbols, shift) = self.symbols(address).filter(|_| self.process.is_go())?;
-        let start =
-            symbols.find_symbol_info(address.wrapping_sub(shift))?.address().wrapping_add(shift);
+        let start = symbols.function(address.wrapping_sub(shift))?.0.wrapping_add(shift);
         let mut code = [0; PROLOGUE_MAX];
         self.process.read(start, &mut code).ok()?;
         let executed = &code[..PROLOGUE_MAX.min((address - start) as usize)];
         Some(FRAMES.iter().all(|it| memchr::memmem::find(executed, it).is_none()))
     }
 
-    fn symbols(&self, address: u64) -> Option<(&Loader, u64)> {
+    fn symbols(&self, address: u64) -> Option<(&Symbols, u64)> {
         let file = self.files.iter().find(|it| it.addresses.contains(&address))?;
-        Some((file.symbols.get_or_init(|| Loader::new(&file.path).ok()).as_ref()?, file.shift))
+        Some((file.symbols.get_or_init(|| Symbols::read(&file.path)).as_ref()?, file.shift))
     }
 
-    /// Returns the function at an address, after those that are inlined there.
-    fn describe(&self, address: u64) -> Option<Vec<(String, Option<String>)>> {
+    fn describe(&self, address: u64) -> Option<Vec<Frame>> {
         let (symbols, shift) = self.symbols(address)?;
-        let address = address.wrapping_sub(shift);
         let plain = if self.process.is_go() { names::plain_go } else { names::plain };
-        let mut frames = symbols.find_frames(address).ok()?;
-        let described = std::iter::from_fn(|| frames.next().ok()?).filter_map(|frame| {
-            let place = frame.location.and_then(|it| Some(format!("{}:{}", it.file?, it.line?)));
-            Some((plain(&frame.function?.raw_name().ok()?), place))
-        });
-        let described = Vec::from_iter(described);
-        if described.is_empty() {
-            Some(vec![(plain(symbols.find_symbol(address)?), None)])
-        } else {
-            Some(described)
-        }
+        let frames = symbols.frames(address.wrapping_sub(shift)).into_iter();
+        Some(frames.map(|(symbol, place)| (plain(&symbol), place)).collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a failed sync loses of a file on the [simulated disk](super::disk).
+//! What a failed sync loses of a file on the [simulated disk](crate::io::disk).
 //!
 //! Linux marks the pages as clean and can evict them, so a second sync succeeds without them. The file keeps its
 //! length, and each description that was open gets the error once.
@@ -27,13 +27,13 @@ struct Changes {
 }
 
 /// An open file.
-pub(super) struct Description {
+pub(crate) struct Description {
     file: Unsynced,
     seen_losses: AtomicU32,
 }
 
 impl Unsynced {
-    pub(super) fn open(self) -> Description {
+    pub(crate) fn open(self) -> Description {
         let seen_losses = self.0.lock().losses.into();
         Description { file: self, seen_losses }
     }
