@@ -2,6 +2,8 @@
 //!
 //! Each stage is planned completely before it runs, so the result does not depend on the number of cores.
 
+mod stalls;
+
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
@@ -11,11 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::budget::{Budget, Split, share};
 use super::plan::inputs::{self, Baseline};
 use super::plan::singles::Singles;
-use super::plan::stalls::{self, Unplanned};
 use super::plan::{Passed, Plan, combinations, random, timeouts};
 use super::shares::{
-    EARLY_COLD_VARIATIONS, FAULTS_BEFORE_STALLS, LEADING_STALLS, ONLY_VARIATIONS,
-    RUNS_PER_BASELINE, Stage, TINY_BUDGET,
+    EARLY_COLD_VARIATIONS, ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET,
 };
 use super::shrink::{Failing, shrink};
 use super::summary::{Coverage, Finding, Kind, Search};
@@ -286,42 +286,6 @@ impl Searcher<'_> {
         {
             self.executor.set_baseline(base, &cold);
         }
-    }
-
-    /// Watches the threads of a baseline, and stalls them in at most `limit` runs.
-    fn stall(&mut self, base: &Schedule, trace: &Trace, limit: usize) -> ControlFlow<()> {
-        let end = self.budget.left() - limit;
-        let (watched, durations) =
-            (Schedule { watches_threads: true, ..base.clone() }, self.task.durations);
-        let mut unplanned = Unplanned::new(durations, trace.points.is_empty());
-        self.watch(Vec::from_iter((limit > 1).then(|| watched.clone())), &mut unplanned)?;
-        if unplanned.candidates > 0 {
-            self.warm_up(&watched, trace);
-            let leading = unplanned.take(limit * LEADING_STALLS / 100);
-            self.outcome.summary.stalls.tried += self.run_in_turns(leading)?;
-            let count = share(limit, FAULTS_BEFORE_STALLS).min(self.budget.left() - end);
-            self.watch(stalls::first_faults(&watched, trace, durations, count), &mut unplanned)?;
-            let rest = unplanned.take(self.budget.left() - end);
-            self.outcome.summary.stalls.tried += self.run_in_turns(rest)?;
-        }
-        self.outcome.summary.stalls.candidates += unplanned.candidates;
-        Continue(())
-    }
-
-    fn watch(
-        &mut self,
-        mut schedules: Vec<Schedule>,
-        unplanned: &mut Unplanned,
-    ) -> ControlFlow<()> {
-        self.budget.spend(&mut schedules, Split::Repeated);
-        for (schedule, trace) in schedules.iter().zip(self.run(&schedules, Detail::POINTS)?) {
-            let stalls = trace.map_or_default(|trace| trace.stalls);
-            unplanned.add(schedule, &stalls.points);
-            for (victim, kinds) in stalls.kinds {
-                self.outcome.summary.stall_kinds.entry(victim).or_default().extend(kinds);
-            }
-        }
-        Continue(())
     }
 
     fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
