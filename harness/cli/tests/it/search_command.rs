@@ -154,7 +154,7 @@ fn finding_can_be_replayed_kept_and_accepted() {
     project.search("forgets", options, 0, &["no new finding in 12 runs; 1 accepted"]);
     project.search("forgets", "--faults power-loss --schedules 12", 1, &["wrong answer"]);
     project.search("breaks", options, 1, &["no recovery"]);
-    // An earlier result must not pass for that of a command line that is wrong.
+    // After a usage error, an old result file must not look like this run's result.
     project.search("", "--junit result.xml --faults none", 2, &[]);
     assert!(project.read("result.xml").contains("unknown fault"));
 }

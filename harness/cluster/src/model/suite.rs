@@ -92,7 +92,7 @@ pub(crate) struct Exchange {
 }
 
 impl Pass {
-    /// Returns a repeated write whose status differs from that in a run without faults, such as 200 for 201.
+    /// Returns a repeated write that got a different status than without faults, such as 200 instead of 201.
     pub fn changed_write(&self, usual: &Pass) -> Option<&Exchange> {
         let status = |index: usize| usual.exchanges.get(index)?.status;
         let mut all = self.exchanges.iter().enumerate();

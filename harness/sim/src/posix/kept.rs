@@ -1,4 +1,4 @@
-//! The temporary files that a run has when it is copied. Whoever copies it restores them after each copy.
+//! Tracks a run's temporary files, so that a snapshot can restore them after each warm run.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ use crate::kernel::{self, Container, NewContainer};
 /// The namespaces of a running container, for [`Launch::inside`](crate::Launch::inside).
 #[derive(Clone)]
 pub struct Interior {
-    /// The pidfd of its first process, which a [snapshot](crate::Snapshot) replaces by that of a copy.
+    /// The first process's pidfd. A [snapshot](crate::Snapshot) points it at the copied process.
     first: Arc<OwnedFd>,
     /// They are opened for one command.
     namespaces: OnceLock<Arc<[OwnedFd]>>,

@@ -143,7 +143,7 @@ impl Programs {
         data.volume.clone()
     }
 
-    /// Makes all changes to the disks of a host durable, or to those of all hosts.
+    /// Flushes the disks of one host, or of every host if `None`.
     pub(crate) fn flush(&self, host: Option<&str>) {
         let drives = self.drives.borrow();
         let own =

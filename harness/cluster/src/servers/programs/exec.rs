@@ -1,4 +1,4 @@
-//! The commands that run inside the container of a program: those of the test, health checks, probes and hooks.
+//! Runs `sim.exec` commands, health checks, probes and hooks inside a program's container.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

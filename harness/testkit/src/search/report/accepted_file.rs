@@ -19,7 +19,7 @@ pub struct Accepted {
     pub is_of_search: bool,
     /// The name of its test. Without one, it holds for all tests.
     pub test: Option<String>,
-    /// Why it is no bug.
+    /// The reason for accepting this finding.
     pub reason: String,
     /// Patterns of what is wrong.
     pub differences: BTreeSet<String>,

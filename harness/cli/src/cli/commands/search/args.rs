@@ -70,7 +70,7 @@ pub struct Settings {
     /// A Compose file, or its directory [default: the one in this directory, unless you name programs]
     #[arg(long, value_name = "FILE", help_heading = STACK)]
     pub compose: Option<PathBuf>,
-    /// A directory of saved images, which come before those of Docker or Podman
+    /// A directory of saved images, searched before Docker and Podman
     #[arg(long, value_name = "DIR", help_heading = STACK)]
     pub images: Option<PathBuf>,
     /// Start only this Compose service and those that it depends on

@@ -81,7 +81,7 @@ fn program(compose: &Compose, project: &Project, name: &str) -> Result<Program, 
     let image = service.image.clone().unwrap_or_else(|| format!("{}-{name}", project.name));
     let mut program = Program::image(image).named(name).args(service.command.iter().flatten());
     for (name, value) in &service.environment {
-        // A variable without a value unsets that of the image.
+        // A variable without a value removes the image's variable.
         program.command.variables.insert(name.into(), value.as_ref().map(Into::into));
     }
     program.command.directory.clone_from(&service.working_dir);
