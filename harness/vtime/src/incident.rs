@@ -1,4 +1,4 @@
-//! What can go wrong in a program without showing in its exit status.
+//! What can happen to a program without showing in its exit status.
 
 use std::path::PathBuf;
 
@@ -28,6 +28,8 @@ pub enum Incident {
     },
     /// A failed sync has dropped the unsynced writes to this file.
     DroppedWrites(PathBuf),
+    /// A process has opened the file of this time zone, such as `Europe/Berlin`.
+    Zone(String),
     /// Lines of its output were too long or too many.
     LostLines,
     /// The [kept](crate::Launch::keep_output) bytes of its output were too many.

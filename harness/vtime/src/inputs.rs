@@ -63,7 +63,7 @@ impl Input {
 }
 
 /// Changes whenever an input does. It also differs for a copy of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stamp {
     /// The path leads nowhere.
     Missing,

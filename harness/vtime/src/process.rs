@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI32;
 use std::time::Duration;
 
+use harness_env::Lock;
 use rustix::io::Errno;
 use rustix::process::{
     Pid, PidfdFlags, PidfdGetfdFlags, Signal, pidfd_getfd, pidfd_open, pidfd_send_signal,
@@ -22,7 +23,7 @@ use crate::kernel::{Executed, PointEntry};
 use crate::libraries;
 use crate::random::Stream;
 use crate::rust::{self, Panics};
-use crate::stalls::{Binary, Scanner, Site};
+use crate::stalls::{self, Binary, Scanner, Site};
 use crate::task::{fields, read, ticks};
 use crate::vdso::Patch;
 
@@ -31,6 +32,8 @@ const OF_THREAD: PidfdFlags = PidfdFlags::from_bits_retain(libc::O_EXCL as u32);
 /// The instruction `int3`.
 pub(crate) const BREAKPOINT: u8 = 0xcc;
 pub(crate) const BREAKPOINT_SIZE: u64 = 1;
+/// The place of the entry point in the header of an ELF file.
+const ENTRY_PLACE: u64 = 24;
 const SHORT_PATH: usize = 128;
 /// The number that a user or a group has in a namespace that lacks it.
 const OVERFLOW_ID: u32 = 65_534;
@@ -63,7 +66,12 @@ pub(crate) struct Process {
     pub was_told_to_crash: bool,
     /// Whether it would notice the end of the first process. `None` until it has waited for descriptors without a limit.
     pub watches_first: Option<bool>,
+    /// The maps that have been read. Every `stat` needs them, and a user namespace gets each only once.
+    id_ranges: Lock<BTreeMap<IdMap, Vec<[u32; 3]>>>,
 }
+
+/// A user namespace, and the name of one of its maps.
+type IdMap = (Option<std::path::PathBuf>, &'static str);
 
 /// A place that a panic passes.
 #[derive(Clone, Copy)]
@@ -89,6 +97,8 @@ pub(crate) struct Image {
     breakpoints: Vec<(Breakpoint, u64, u8)>,
     /// The sites that have had a breakpoint, by their addresses.
     pub breakpoints_of_sites: Option<Arc<BTreeMap<u64, Site>>>,
+    /// The shared libraries whose sites are among them, by their addresses.
+    scanned: Vec<u64>,
     /// The address of the byte that turns Python's hook on.
     pub python_switch: Option<u64>,
 }
@@ -113,6 +123,7 @@ impl Process {
             fault: None,
             was_told_to_crash: false,
             watches_first: None,
+            id_ranges: Lock::default(),
         })
     }
 
@@ -225,12 +236,34 @@ impl Process {
     pub fn break_at_sites(&mut self, scanner: Scanner, wants: impl Fn(&str) -> bool) -> Option<()> {
         let (table, entry) =
             (scanner(Binary::of(self.pid)?).ok()?, self.auxiliary(libc::AT_ENTRY)?);
-        let sites = Site::read_all(&table, wants)
-            .into_iter()
-            .map(|(offset, site)| (entry.wrapping_add(offset), site));
-        let sites = sites.filter(|(address, _)| self.write(*address, &[BREAKPOINT]).is_ok());
-        self.image.breakpoints_of_sites = Some(Arc::new(sites.collect()));
+        self.image.breakpoints_of_sites.get_or_insert_default();
+        self.add_sites(entry, Site::read_all(&table, wants));
         Some(())
+    }
+
+    /// The same in the shared libraries that it has loaded since the last call.
+    pub fn break_in_libraries(&mut self, scanner: Scanner, wants: impl Fn(&str) -> bool) {
+        if self.image.breakpoints_of_sites.is_none() {
+            return;
+        }
+        for (base, path) in stalls::libraries(&self.file("maps")) {
+            if self.image.scanned.contains(&base) {
+                continue;
+            }
+            self.image.scanned.push(base);
+            let table = Binary::library(self.pid, path).and_then(scanner).unwrap_or_default();
+            let mut sites = Site::read_all(&table, &wants);
+            sites.iter_mut().for_each(|(_, site)| site.author = site.author.in_library(path));
+            if let Ok([entry]) = self.read_words(base + ENTRY_PLACE) {
+                self.add_sites(base.wrapping_add(entry), sites);
+            }
+        }
+    }
+
+    fn add_sites(&mut self, entry: u64, sites: Vec<(u64, Site)>) {
+        let sites = sites.into_iter().map(|(offset, site)| (entry.wrapping_add(offset), site));
+        let sites = Vec::from_iter(sites.filter(|it| self.write(it.0, &[BREAKPOINT]).is_ok()));
+        Arc::make_mut(self.image.breakpoints_of_sites.get_or_insert_default()).extend(sites);
     }
 
     /// Restores the byte that a breakpoint has replaced, for the time of `work`.
@@ -283,15 +316,23 @@ impl Process {
     }
 
     /// Returns the lines of its `uid_map` or `gid_map`: the first number inside, that outside, and their count.
-    pub fn id_ranges(&self, map: &str) -> Vec<[u32; 3]> {
-        let range = |line: &str| {
-            Vec::from_iter(line.split_whitespace().filter_map(|it| it.parse().ok())).try_into().ok()
+    pub fn id_ranges(&self, map: &'static str) -> Vec<[u32; 3]> {
+        let range = |line: &str| -> Option<[u32; 3]> {
+            Vec::from_iter(line.split_whitespace().filter_map(|it| it.parse::<u32>().ok()))
+                .try_into()
+                .ok()
         };
-        self.file(map).lines().filter_map(range).collect()
+        let namespace = std::fs::read_link(format!("/proc/{}/ns/user", self.pid)).ok();
+        let mut known = self.id_ranges.lock();
+        let ranges = known.entry((namespace, map)).or_default();
+        if ranges.is_empty() {
+            ranges.extend(self.file(map).lines().filter_map(range));
+        }
+        ranges.clone()
     }
 
     /// Returns the number that it sees for one of our users or groups.
-    pub fn inner_id(&self, map: &str, id: u32) -> u32 {
+    pub fn inner_id(&self, map: &'static str, id: u32) -> u32 {
         let inside = |[inner, outer, count]: [u32; 3]| {
             Some(inner + id.checked_sub(outer).filter(|it| *it < count)?)
         };

@@ -1,10 +1,14 @@
 //! Finds the functions through which every panic of a Rust program passes.
 
+use std::collections::BTreeMap;
+
+use harness_env::Lock;
 use memchr::{memchr, memmem, memrchr};
 use object::LittleEndian;
 use object::elf::{FileHeader64, SHT_SYMTAB, STT_FUNC};
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 
+use crate::inputs::Stamp;
 use crate::kernel::Executed;
 
 /// The standard library keeps this function for debuggers. Rust 1.88 and later mangle its name.
@@ -20,7 +24,7 @@ const MARKS: [(&[u8], &[u8]); 2] =
     [(b".comment", b"rustc version"), (b".rodata", b"RUST_BACKTRACE")];
 
 /// How the panics of a Rust program show.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Panics {
     /// They pass these addresses, which are relative to the entry point.
     At { before_hook: Option<u64>, after_hook: u64 },
@@ -30,10 +34,15 @@ pub(crate) enum Panics {
 
 /// Returns `None` for a program that is not written in Rust.
 pub(crate) fn find_panics(program: &Executed) -> Option<Panics> {
-    let mapping = program.map().ok()?;
-    let file = mapping.bytes();
-    search(file)
-        .or_else(|| has_mark(file)?.then(|| Panics::Hidden { unwinding: find_unwinding(file) }))
+    // A search of a debug build takes longer than its start, and every restart would repeat it.
+    static FOUND: Lock<BTreeMap<Stamp, Option<Panics>>> = Lock::new(BTreeMap::new());
+    let stamp = Stamp::of_file(&program.file().metadata().ok()?);
+    *FOUND.lock().entry(stamp).or_insert_with(|| {
+        let mapping = program.map().ok()?;
+        let file = mapping.bytes();
+        search(file)
+            .or_else(|| has_mark(file)?.then(|| Panics::Hidden { unwinding: find_unwinding(file) }))
+    })
 }
 
 /// Finds the instruction that gives a new exception its class. The only other one with that operand compares it.

@@ -25,7 +25,7 @@ const CONTEXTS: [(&str, &str); 8] = [
     ("docs/library/programs.md", "use anatomy_cluster::{Postgres, Program, Redis};"),
     (
         "docs/library/search.md",
-        "use anatomy_cluster::{Result, Sim};
+        "use anatomy_cluster::{Chaos, Result, Sim};
          async fn test(_: Sim) -> Result { any() }",
     ),
     (

@@ -13,12 +13,28 @@ pub mod reqwest {
 
     use super::any;
 
-    pub type Result<T> = std::io::Result<T>;
+    pub type Result<T> = std::result::Result<T, Error>;
 
+    #[derive(Debug)]
+    pub struct Error;
     pub struct Client;
     pub struct ClientBuilder;
     pub struct RequestBuilder;
     pub struct Response;
+
+    impl Error {
+        pub fn is_connect(&self) -> bool {
+            any()
+        }
+    }
+
+    impl std::fmt::Display for Error {
+        fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            any()
+        }
+    }
+
+    impl std::error::Error for Error {}
 
     impl Client {
         pub fn builder() -> ClientBuilder {
@@ -123,6 +139,10 @@ pub mod sqlx {
         pub fn rows_affected(&self) -> u64 {
             any()
         }
+    }
+
+    pub fn raw_sql(_: &'static str) -> Query {
+        any()
     }
 
     pub fn query(_: &'static str) -> Query {

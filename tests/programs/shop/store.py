@@ -52,7 +52,9 @@ class Store(BaseHTTPRequestHandler):
 
     def answer(self, status: int, body: bytes) -> None:
         is_warming = "warms" in TRAITS and time.monotonic() - began < 200
-        if is_restart and ("breaks" in TRAITS or is_warming):
+        # As if a damaged entry broke the first page of a list, until newer ones push it off.
+        shows_damage = "pages" in TRAITS and self.command == "GET" and len(memory) < 8
+        if is_restart and ("breaks" in TRAITS or is_warming or shows_damage):
             status = 500
         self.send_response(status)
         self.send_header("Transfer-Encoding", "chunked")

@@ -233,6 +233,20 @@ fn search_with_mostly_excused_runs_is_inconclusive_without_a_check() {
 
 #[test]
 #[ignore = "slow"]
+fn further_passes_of_the_suite_do_not_hide_damage() {
+    let Some(project) = Project::new("put $key tea; call localhost:8000/$key") else { return };
+    project.search("pages", &format!("--replay '{KILL_AT_THE_WRITE}'"), 1, &["no recovery"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn faults_can_be_narrowed_to_a_request() {
+    let Some(project) = Project::new(WRITE_AND_READ) else { return };
+    project.search("", "--only-at 'put /' --schedules 10", 0, &["requests: 1 of 1"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn failed_check_is_a_finding() {
     let Some(project) = Project::new("put done yes; get done") else { return };
     let options = format!("--check 'curl -fsS localhost:8000/done' --replay '{KILL_AT_THE_READ}'");

@@ -101,7 +101,8 @@ impl Builder {
     }
 
     /// Starts the wall clock at midnight UTC of a date such as `"2026-06-01"`, for example to make
-    /// your certificates valid. The default is 1 January 2027.
+    /// your certificates valid. The default is 1 January 2027, and a [search](Self::search) then also lets a few runs
+    /// cross midnight, the end of a year and other special moments.
     ///
     /// # Panics
     /// If the text is not a date between 1970 and 2200.
@@ -112,7 +113,7 @@ impl Builder {
         let Some(midnight) = parsed.and_then(|it| it.to_zoned_datetime(TimeZone::UTC).ok()) else {
             panic!("invalid start date {date:?}; expected YYYY-MM-DD between 1970 and 2200")
         };
-        self.config.start = WallTime::from_unix(midnight.timestamp().as_second());
+        self.config.start_date = Some(WallTime::from_unix(midnight.timestamp().as_second()));
         self
     }
 

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::builder::Builder;
 use super::sim::{KEPT_EVENTS, Sim};
 use super::{artifacts, wiring};
+use crate::faults::operations::operations;
 use crate::faults::random::random_chaos;
 use crate::faults::real_files::real_files;
 use crate::hosts::clients;
@@ -22,7 +23,7 @@ use crate::hosts::units::units;
 use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
 use crate::model::message::hide;
-use crate::model::naming::{TEST_HOST, process_label, spare_host};
+use crate::model::naming::{TEST_HOST, process_label, spare_addresses, spare_host};
 use crate::model::outcome::{Failure, Reason, Run, Transcript};
 use crate::runner::settings::number_from_env;
 use crate::runner::stall::stall_handler;
@@ -141,10 +142,11 @@ impl Builder {
         let config = harness_sim::Config::new(seed)
             .preemption(own.preemption)
             .simulate_libc(own.simulates_os)
-            .epoch(own.start)
+            .epoch(own.start())
             .separate_pods()
             .on_stall(stall_handler(seed, own.cpu_limit, replay.to_owned()));
-        let spares = (0..own.max_hosts).map(|index| MachineSpec::new(spare_host(index)));
+        let spares = (0..own.max_hosts)
+            .map(|index| MachineSpec::new(spare_host(index)).pod_ips(spare_addresses(index)));
         self.machines().into_iter().chain(spares).fold(config, harness_sim::Config::machine)
     }
 
@@ -168,10 +170,7 @@ impl Builder {
             tokio::select! {
                 biased;
                 result = refuse_blocking(test) => result,
-                () = time_limit(self.config.time_limit) => {
-                    fail_for_lack_of_time(self.config.time_limit);
-                    Ok(())
-                }
+                () = time_limit(self.config.time_limit) => Ok(()),
             }
         };
         let report = report();
@@ -191,16 +190,18 @@ impl Builder {
     }
 }
 
-/// Ends when the test has taken too long. A suite has limits of its own, which depend on the faults.
+/// Fails the test when it has taken too long, while it still waits. A suite has limits of its own, which depend on the faults.
 async fn time_limit(limit: Duration) {
     sleep(limit).await;
     #[cfg(feature = "programs")]
     while programs().is_suite_running.get() {
         sleep(limit).await;
     }
+    fail_for_lack_of_time(limit);
 }
 
 async fn finish_test() {
+    operations().finish().await;
     clients::finish().await;
     // Lets a host run that was added at the last moment.
     sleep(Duration::from_millis(1)).await;
@@ -245,7 +246,11 @@ fn transcribe(replay: String) -> Transcript {
     logs.drain(..routine.count().saturating_sub(LOGS_BEFORE_A_FAULT));
     if !logs.is_empty() {
         details += "\nlast log lines (set RUST_LOG for more):\n";
-        details.extend(logs.iter().map(|event| hide(&format!("{event}\n"))));
+        for same in logs.chunk_by(|a, b| (&a.machine, &a.message) == (&b.machine, &b.message)) {
+            let count =
+                if same.len() > 1 { format!(" ({} times)", same.len()) } else { String::new() };
+            details += &hide(&format!("{}{count}\n", same[0]));
+        }
     }
     Transcript {
         snapshot,

@@ -25,11 +25,11 @@ impl Builder {
     /// Searches for the faults that make `test` fail. Its [`Sim::chaos`] calls say what may fail and
     /// when, and the search decides where.
     ///
-    /// After a baseline without those faults, it tries one fault at each distinct point where a target
-    /// sends, receives, changes a file or syncs, then two and three faults, the repeated points, and
-    /// random schedules with other seeds.
+    /// After a baseline without those faults, it gives each distinct statement, request and file a crash, a lost reply
+    /// and a held message. It follows up runs that reach new ones with further faults. Then come other kinds and
+    /// durations, pairs and triples, the repeated calls, and random schedules with other seeds.
     /// Some runs also split socket reads, and make tasks yield at tokio's locks. If the test draws inputs, the
-    /// search first tries many of them without faults.
+    /// faults are spread over many of them.
     ///
     /// Each run gets its own process, so statics do not leak between runs. For that, the test binary is
     /// started again for this test: **the code before `search` runs twice**, and changes to captured
@@ -42,7 +42,7 @@ impl Builder {
     /// message has the minimal schedule, and ends with the command that replays it.
     #[track_caller]
     pub fn search<T: Send>(&self, test: impl AsyncFn(Sim) -> Result<T> + Sync) -> Search {
-        or_panic(self.try_search(test))
+        or_panic(self.search_with(true, test))
     }
 
     /// Like [`search`](Self::search), for a test that expects a failure.
@@ -53,6 +53,16 @@ impl Builder {
     #[track_caller]
     pub fn try_search<T: Send>(
         &self,
+        test: impl AsyncFn(Sim) -> Result<T> + Sync,
+    ) -> Result<Search, Failure> {
+        self.search_with(false, test)
+    }
+
+    /// With `is_loud`, it prints a failure before it shrinks it.
+    #[track_caller]
+    fn search_with<T: Send>(
+        &self,
+        is_loud: bool,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Search, Failure> {
         let replay = Replay::new();
@@ -67,6 +77,7 @@ impl Builder {
             warm_up: &|| self.warm_up(),
             identity: format!("{} {self:?}", Location::caller()),
             depends_on_chance: chance::has_read(),
+            replay: is_loud.then_some(&replay),
         };
         driver::search(&search.config, &subject, &replay)
     }
@@ -133,6 +144,7 @@ impl Builder {
             warm_up: &|| self.warm_up(),
             identity: String::new(),
             depends_on_chance: false,
+            replay: None,
         };
         driver::command::search(&self.config, &subject, options, front)
     }

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::sim::Sim;
 use crate::hosts::units::units;
+use crate::hosts::waits::count_dead_connections;
 use crate::model::error::Result;
 use crate::model::kinds::Chaos;
 use crate::model::outcome::inconclusive;
@@ -25,8 +26,8 @@ use crate::state::{config, world};
 const HOST: &str = "suite";
 /// Most services are back this long after a fault, so that one further pass is enough.
 const SETTLING_TIME: Duration = Duration::from_secs(10);
-/// The passes after the faults, in a usual run and in a patient one. Each dead connection of a pool can fail one.
-const PASSES: [usize; 2] = [2, 12];
+/// The most passes after the faults. Each dead connection of a pool can fail one.
+const PASSES_MAX: usize = 30;
 
 /// An unchanged test suite in any language, for [`Stack::check`]. It also converts from a [`Program`].
 #[derive(Clone, Debug)]
@@ -35,6 +36,7 @@ pub struct Suite {
     program: Program,
     checks: Vec<Program>,
     clients: usize,
+    aims: Vec<String>,
     rules: Rules,
 }
 
@@ -43,7 +45,7 @@ impl Suite {
     pub fn new(program: impl Into<Program>) -> Self {
         let (recovery_time, timeout) = (Duration::from_mins(1), Duration::from_mins(5));
         let rules = Rules { is_plain: false, repeats: Vec::new(), recovery_time, timeout };
-        Suite { program: program.into(), checks: Vec::new(), clients: 1, rules }
+        Suite { program: program.into(), checks: Vec::new(), clients: 1, aims: Vec::new(), rules }
     }
 
     /// Adds a command that has to succeed after the faults, however the suite has ended. It is repeated until the
@@ -61,6 +63,12 @@ impl Suite {
     pub fn clients(self, clients: usize) -> Self {
         assert!(clients > 0, "a suite needs at least one client");
         Suite { clients, ..self }
+    }
+
+    /// Narrows the faults, as [`ActiveFault::only_at`](crate::ActiveFault::only_at) does.
+    pub fn only_at(mut self, pattern: &str) -> Self {
+        self.aims.push(pattern.to_owned());
+        self
     }
 
     /// Lets the gateway repeat further requests, such as `POST /search/*` or `PATCH`.
@@ -161,7 +169,10 @@ impl Stack {
         // A snapshot needs the programs at rest.
         sleep(Duration::from_millis(1)).await;
 
-        Sim.chaos(self.services(), kinds);
+        suite
+            .aims
+            .iter()
+            .fold(Sim.chaos(self.services(), kinds), |chaos, pattern| chaos.only_at(pattern));
         let passes = join_all(copies.into_iter().map(Held::finish));
         let copies = tokio::select! {
             biased;
@@ -275,13 +286,18 @@ async fn recover(
     };
     report().detail("the suite runs again".to_owned());
     let gateway = first.gateway.clone();
+    let dead_connections = || harness_vtime::dead_sockets() + count_dead_connections();
+    let (mut dead, mut has_waited) = (dead_connections(), false);
     let mut pass = first.finish().await;
-    for _ in 1..PASSES[usize::from(matches!(config().guidance.role, Role::Patient))] {
-        if grade(&pass) <= usual {
+    for _ in 1..PASSES_MAX {
+        // Further passes need such a reason. They would also hide damage, by pushing a broken row off a first page.
+        let has_used_one_up = dead_connections() < dead;
+        if grade(&pass) <= usual || (!has_used_one_up && std::mem::replace(&mut has_waited, true)) {
             break;
         }
         Disturbance::calm(suite.rules.patience()).await;
         report().detail("the suite has failed, and runs again".to_owned());
+        dead = dead_connections();
         pass = gateway.run(&suite.program).await;
     }
     (grade(&pass), pass)

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::faults::active::{Faults, faults};
 use crate::faults::datagrams::{self, Datagrams};
 use crate::faults::network;
+use crate::faults::operations::Operations;
 use crate::faults::random::{RandomChaos, random_chaos};
 use crate::faults::real_files::RealFiles;
 use crate::hosts::clients::Clients;
@@ -20,7 +21,6 @@ use crate::hosts::variables::Variables;
 use crate::model::config::Config;
 use crate::model::naming::TEST_HOST;
 use crate::search::injector::{Injector, injector};
-#[cfg(feature = "programs")]
 use crate::search::shared::origin::{self, Order};
 #[cfg(feature = "programs")]
 use crate::servers::programs::assertions::ProgramAssertions;
@@ -51,7 +51,8 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     state::add(Names::new(fails_lookup));
     state::add(Variables::default());
     state::add(Clients::default());
-    state::add(Faults::new(on_power_loss));
+    state::add(Faults::new(on_power_loss, fail_over));
+    state::add(Operations::default());
     state::add(Datagrams::default());
     state::add(RealFiles::default());
     state::add(Observer::default());
@@ -69,7 +70,6 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
 }
 
 /// Must be called before `chaos`. An origin stays here, and each of its copies goes on with another schedule.
-#[cfg(feature = "programs")]
 pub(super) fn branch() {
     if let Some(Order { schedule, detail, guidance }) = origin::serve() {
         // An injector does nothing before its first window.
@@ -86,6 +86,12 @@ fn observe_io() {
     let has_report = config().detail.has_report;
     world().on_io(move |event| {
         if !state::is_active() {
+            return;
+        }
+        // Most of the traffic in a cluster is between our own servers.
+        if let Some(message) = &event.message
+            && injector().is_some_and(|injector| injector.ignores([event.process, message.peer]))
+        {
             return;
         }
         let transfer = conversations().follow(event);
@@ -132,4 +138,11 @@ fn on_power_loss(_hosts: &[String]) {
     }
     #[cfg(feature = "programs")]
     programs().undo_unsynced_writes(_hosts);
+}
+
+fn fail_over(_host: &str) -> bool {
+    #[cfg(feature = "programs")]
+    return crate::servers::programs::recipe::fail_over(_host);
+    #[cfg(not(feature = "programs"))]
+    false
 }

@@ -7,7 +7,9 @@ use std::rc::Rc;
 use harness_sim::{Fate, FaultId};
 
 use super::places::{Key, Scoped};
+use crate::hosts::places::place_of;
 use crate::hosts::target::Target;
+use crate::state::conversations::Transfer;
 use crate::state::report::{Effect, EntryId, Shown, report};
 use crate::state::{self, world};
 
@@ -27,6 +29,22 @@ impl ActiveFault {
         let was_active = faults().stop(self.entry);
         report().log_end(self.entry, was_active);
     }
+
+    /// Narrows a [`chaos`](crate::Sim::chaos) call to the statements, requests and files whose names contain
+    /// `pattern`, in any case. A `*` stands for any text, and each further call adds a pattern.
+    ///
+    /// A search's summary shows those names, such as `db: update stock set count = count - *` and `api: PUT /orders/*`.
+    ///
+    /// # Panics
+    /// If this is any other fault, or has ended.
+    #[track_caller]
+    pub fn only_at(self, pattern: &str) -> Self {
+        let faults = faults();
+        let is_chaos = matches!(faults.active.borrow().get(&self.entry), Some(Lasting::Chaos(_)));
+        assert!(is_chaos, "only a `chaos` call can be narrowed, until it ends");
+        faults.aims.borrow_mut().entry(self.entry).or_default().push(pattern.to_owned());
+        self
+    }
 }
 
 pub(crate) struct Faults {
@@ -34,6 +52,10 @@ pub(crate) struct Faults {
     active: RefCell<BTreeMap<EntryId, Lasting>>,
     /// Called with the hosts that have just lost power.
     pub(super) on_power_loss: fn(&[String]),
+    /// Begins the failover of a host. Returns whether it has such a server.
+    pub(super) fail_over: fn(&str) -> bool,
+    /// The patterns of the `chaos` calls that are narrowed.
+    aims: RefCell<BTreeMap<EntryId, Vec<String>>>,
 }
 
 pub(crate) fn faults() -> Rc<Faults> {
@@ -52,8 +74,23 @@ pub(super) enum Lasting {
 }
 
 impl Faults {
-    pub fn new(on_power_loss: fn(&[String])) -> Self {
-        Faults { active: RefCell::default(), on_power_loss }
+    pub fn new(on_power_loss: fn(&[String]), fail_over: fn(&str) -> bool) -> Self {
+        Faults { active: RefCell::default(), on_power_loss, fail_over, aims: RefCell::default() }
+    }
+
+    pub fn is_narrowed(&self, chaos: EntryId) -> bool {
+        self.aims.borrow().contains_key(&chaos)
+    }
+
+    pub fn any_is_narrowed(&self) -> bool {
+        !self.aims.borrow().is_empty()
+    }
+
+    /// Returns whether a `chaos` call may start a fault at a call, or without one.
+    pub fn aims_at(&self, chaos: EntryId, call: Option<&Transfer>) -> bool {
+        let is_meant =
+            |patterns: &Vec<_>| call.and_then(place_of).is_some_and(|it| it.matches(patterns));
+        self.aims.borrow().get(&chaos).is_none_or(is_meant)
     }
 
     /// Starts a fault that the simulator applies.

@@ -10,16 +10,21 @@ use send_wrapper::SendWrapper;
 use tokio::time::timeout;
 
 use super::active::{Undo, faults};
+use super::operations::operations;
 use super::real_files::real_files;
 use crate::hosts::machines::machines;
 use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
+use crate::hosts::waits::describe_dead_connections;
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::Damage;
 use crate::state::report::{Effect, Shown, report};
 use crate::state::{config, world};
+
+/// The default of Kubernetes.
+pub(crate) const GRACE: Duration = Duration::from_secs(30);
 
 /// Returns whether it has changed the unit.
 type Change = fn(&Rc<Unit>) -> bool;
@@ -94,10 +99,11 @@ pub(crate) fn power_off(shown: Shown, target: &Target) {
     hosts.retain(|host| world().has_power(host));
     for host in &hosts {
         // This is the most common cause of a wait that never ends.
-        report().hint_on_timeout(format!(
+        let hint = format!(
             "the power loss of {host} has not closed its connections: a peer that only waits for a reply \
              needs a timeout or TCP keepalive"
-        ));
+        );
+        report().hint_on_timeout(|| (!describe_dead_connections().is_empty()).then_some(hint));
         if config().schedule.as_ref().is_some_and(|schedule| schedule.damage == Some(Damage::All)) {
             world().power_off_without_tearing(host);
         } else {
@@ -125,12 +131,23 @@ pub(crate) fn heal() {
     }
     world().deliver_delayed();
     report().log(Shown::Always, "heal all faults".to_owned(), Effect::Known(has_effect));
+    operations().begin_all();
 }
 
 /// The undoing starts only what this has killed.
 pub(super) fn kill_for_a_while(shown: Shown, target: Target) -> Undo {
     let killed = kill(shown, &target);
     Box::new(move || start_again(shown, &target, killed))
+}
+
+pub(super) fn move_for_a_while(shown: Shown, target: Target, host: &str) -> Undo {
+    let moves = machines().can_move(host) && units().of_host(host).is_some();
+    report().log(shown, format!("give a new address to {target}"), Effect::Known(moves));
+    if !moves {
+        return Box::new(|| ());
+    }
+    machines().move_at_next_start(host);
+    kill_for_a_while(shown, target)
 }
 
 pub(super) fn terminate_for_a_while(shown: Shown, target: Target, grace: Duration) -> Undo {

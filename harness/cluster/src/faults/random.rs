@@ -15,8 +15,9 @@ use send_wrapper::SendWrapper;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::active::Undo;
+use super::active::{Undo, faults};
 use super::messages::Sent;
+use super::operations::operations;
 use super::victim::{Injection, Request, Victim};
 use crate::hosts::machines::machines;
 use crate::hosts::target::Target;
@@ -47,6 +48,8 @@ pub(crate) fn random_chaos() -> Rc<RandomChaos> {
 
 /// Chaos that is waiting for a call.
 struct Waiter {
+    /// Its `chaos` call, if it has one.
+    chaos: Option<EntryId>,
     programs: Target,
     need: Need,
     /// The number of such calls that it lets pass.
@@ -67,9 +70,19 @@ enum Need {
 struct Trigger {
     request: Option<Request>,
     message: Option<Sent>,
+    is_at_call: bool,
 }
 
 impl RandomChaos {
+    /// Begins an operation like a first fault.
+    pub fn place_operation(&self, name: &str) {
+        let (name, mut rng) = (name.to_owned(), world().rng(&format!("operation {name}")));
+        world().spawn(SendWrapper::new(async move {
+            wait_for_first(None, &Target::all_hosts(), &mut rng).await;
+            operations().begin(&name);
+        }));
+    }
+
     /// Injects one fault after the other, until the returned function is called.
     pub fn start(&self, entry: EntryId, target: Target, mut kinds: Vec<Chaos>) -> Undo {
         // A program has to know at its start that it may stall, and only a schedule says so.
@@ -79,13 +92,18 @@ impl RandomChaos {
         let current: Rc<Cell<Option<Undo>>> = Rc::default();
         let undo = current.clone();
         let (inject_forever, task) = abortable(async move {
-            let mut trigger = Some(wait_for_first(&target, &mut rng).await);
+            let mut trigger = Some(wait_for_first(Some(entry), &target, &mut rng).await);
             loop {
                 if trigger.is_none() {
                     sleep(rng.duration(GAP)).await;
                 }
-                let trigger = trigger.take().unwrap_or_default();
-                let Some(injected) = inject(&target, &kinds, trigger, &mut rng).await else {
+                let mut trigger = trigger.take().unwrap_or_default();
+                while faults().is_narrowed(entry) && !trigger.is_at_call {
+                    trigger = next_call(Some(entry), target.clone(), Need::AnyCall, 0, GAP.end)
+                        .await
+                        .unwrap_or_default();
+                }
+                let Some(injected) = inject(entry, &target, &kinds, trigger, &mut rng).await else {
                     continue;
                 };
                 undo.set(Some(injected));
@@ -116,12 +134,18 @@ impl RandomChaos {
                     sent.allows(action) && sent.processes.into_iter().any(is_victim)
                 }),
             };
+            let counts =
+                counts && waiter.chaos.is_none_or(|it| faults().aims_at(it, Some(transfer)));
             let is_due = counts && waiter.skipped == 0;
             waiter.skipped = waiter.skipped.saturating_sub(counts.into());
             is_due
         };
         if let Some(index) = waiters.iter_mut().position(is_due) {
-            _ = waiters.remove(index).sender.send(Trigger { request: Request::of(event), message });
+            _ = waiters.remove(index).sender.send(Trigger {
+                request: Request::of(event),
+                message,
+                is_at_call: true,
+            });
         }
     }
 
@@ -132,13 +156,15 @@ impl RandomChaos {
     }
 }
 
-async fn wait_for_first(target: &Target, rng: &mut Rng) -> Trigger {
+async fn wait_for_first(chaos: Option<EntryId>, target: &Target, rng: &mut Rng) -> Trigger {
     if rng.chance(IMMEDIATE) {
         return Trigger::default();
     }
     // A third of the draws skip no call, half at most one, and a tenth more than 17.
     let skipped = 2_000_000 / (1 + rng.below(1_000_000)) - 2;
-    next_call(target.clone(), Need::AnyCall, skipped, rng.duration(GAP)).await.unwrap_or_default()
+    next_call(chaos, target.clone(), Need::AnyCall, skipped, rng.duration(GAP))
+        .await
+        .unwrap_or_default()
 }
 
 fn fault_lengths() -> [Range<Duration>; 2] {
@@ -148,7 +174,13 @@ fn fault_lengths() -> [Range<Duration>; 2] {
     [start..middle, middle..end]
 }
 
-async fn inject(target: &Target, kinds: &[Chaos], trigger: Trigger, rng: &mut Rng) -> Option<Undo> {
+async fn inject(
+    chaos: EntryId,
+    target: &Target,
+    kinds: &[Chaos],
+    trigger: Trigger,
+    rng: &mut Rng,
+) -> Option<Undo> {
     let hosts = target.hosts();
     let (host, &kind) = rng.pick(&hosts).zip(rng.pick(kinds))?;
     let victims = Victim::all_on(target, host);
@@ -161,7 +193,7 @@ async fn inject(target: &Target, kinds: &[Chaos], trigger: Trigger, rng: &mut Rn
     };
     let mut injection = draw_parameters(kind, &victim.host, rng);
     let action = injection.action;
-    let wait = |need| next_call(victim.programs.clone(), need, 0, GAP.end);
+    let wait = |need| next_call(Some(chaos), victim.programs.clone(), need, 0, GAP.end);
     let trigger = match kind {
         Chaos::LostReply | Chaos::ConnectionReset if trigger.request.is_none() => {
             wait(Need::Request).await?
@@ -194,7 +226,7 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
             let mut others = machines().names();
             others.retain(|other| other != host);
             let peer = others.get(rng.below(others.len().max(1) as u64) as usize);
-            injection.peer = Some(peer.map_or(host, String::as_str).into());
+            injection.peer = Some(peer.map_or(host, String::as_str).to_owned());
             injection.action = actions[rng.below(actions.len() as u64) as usize];
         }
         Chaos::DatabaseError | Chaos::HttpError => {
@@ -205,8 +237,14 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
     injection
 }
 
-async fn next_call(programs: Target, need: Need, skipped: u64, limit: Duration) -> Option<Trigger> {
+async fn next_call(
+    chaos: Option<EntryId>,
+    programs: Target,
+    need: Need,
+    skipped: u64,
+    limit: Duration,
+) -> Option<Trigger> {
     let (sender, trigger) = oneshot::channel();
-    random_chaos().waiters.borrow_mut().push(Waiter { programs, need, skipped, sender });
+    random_chaos().waiters.borrow_mut().push(Waiter { chaos, programs, need, skipped, sender });
     timeout(limit, trigger).await.ok()?.ok()
 }

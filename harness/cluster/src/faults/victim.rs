@@ -9,8 +9,9 @@ use std::time::Duration;
 use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 
-use super::active::{ActiveFault, Undo};
+use super::active::{ActiveFault, Undo, faults};
 use super::messages::Sent;
+use super::operations::operations;
 use super::{datagrams, machine, network, process};
 use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
@@ -23,8 +24,6 @@ use crate::state::report::{Effect, Shown, report};
 use crate::state::timeline::timeline;
 use crate::state::world;
 
-/// The default of Kubernetes.
-const GRACE: Duration = Duration::from_secs(30);
 /// The faults of chaos differ for each seed, so snapshots leave them out.
 const SHOWN: Shown = Shown::OnFailure;
 
@@ -45,8 +44,8 @@ pub(crate) struct Request {
 /// An action with its parameters. Each action reads only those that apply to it.
 pub(crate) struct Injection {
     pub action: Action,
-    /// The other side of a partial partition.
-    pub peer: Option<Target>,
+    /// The other side of a partial partition, or the name of an operation.
+    pub peer: Option<String>,
     /// The request whose reply gets lost. Without one, the replies of all hosts do.
     pub request: Option<Request>,
     /// The message of an action that needs one.
@@ -128,15 +127,30 @@ impl Victim {
     fn begin(self, injection: Injection) -> Undo {
         let Injection { action, peer, request, message, is_over, delay, loss_rate, skew_seconds } =
             injection;
-        let peer = || peer.expect("a partial partition has a peer");
+        let name = || peer.clone().expect("its action has a peer");
+        let peer = || Target::from(name());
         let own = self.network();
         let Victim { host, programs, .. } = self;
         let fault = match action {
             Action::Kill => return process::kill_for_a_while(SHOWN, programs),
-            Action::Terminate => return process::terminate_for_a_while(SHOWN, programs, GRACE),
+            Action::Terminate => {
+                return process::terminate_for_a_while(SHOWN, programs, process::GRACE);
+            }
             Action::Pause => return process::pause_for_a_while(SHOWN, programs),
             Action::PowerOff => return process::power_off_for_a_while(SHOWN, host),
             Action::Stall => return stall(&programs, is_over.expect("it starts at a point")),
+            Action::Move => return process::move_for_a_while(SHOWN, programs, &host),
+            Action::FailOver => {
+                let entry = report().log(SHOWN, format!("fail over {host}"), Effect::Known(false));
+                if (faults().fail_over)(&host) {
+                    report().mark_effective(entry);
+                }
+                return Box::new(|| ());
+            }
+            Action::Begin => {
+                operations().begin(&name());
+                return Box::new(|| ());
+            }
             Action::LoseReply => {
                 let any = Request { client: own, server: Target::all_hosts() };
                 return lose_reply(request.unwrap_or(any));

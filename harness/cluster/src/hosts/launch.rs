@@ -40,11 +40,11 @@ pub(crate) fn erase(main: impl AsyncFn(Env) -> Result + 'static) -> Main {
 pub(crate) type OnceMain = Box<dyn FnOnce(Env) -> LocalBoxFuture<'static, Result>>;
 
 /// Where a process gets its IP address from.
-#[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only pods have their own"))]
 pub(crate) enum Address {
     Host,
     Own(IpAddr),
     /// Another process holds it for all containers of a pod.
+    #[cfg_attr(not(feature = "kubernetes"), expect(dead_code, reason = "only Kubernetes has pods"))]
     Sandbox(IpAddr),
 }
 
@@ -85,7 +85,10 @@ pub(crate) fn start_host(name: &str, zone: &str, main: Main) {
     let host = name.to_owned();
     units().start(name, name, move || {
         let main = main.clone();
-        start_user_process(&host, &host, Address::Host, Box::new(move |env| main(env)))
+        machines().start_on(&host, |moved| {
+            let address = moved.map_or(Address::Host, Address::Own);
+            start_user_process(&host, &host, address, Box::new(move |env| main(env)))
+        })
     });
 }
 

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `machines`, `services` | the hosts, and what Kubernetes adds to them |
 //! | `disk_errors`, `user_code`, `unit`, `restarts`, `units` | the programs, and their supervision |
-//! | `target` | selects hosts and programs by name |
+//! | `target`, `places` | select hosts and programs by name, and name what their calls concern |
 //! | `names`, `variables` | DNS and the environment |
 //! | `system`, `net` | serve unchanged code, and code that uses an `Env` |
 //! | `launch`, `clients` | start the user's functions |
@@ -18,6 +18,7 @@ pub(crate) mod launch;
 pub(crate) mod machines;
 pub(crate) mod names;
 pub(crate) mod net;
+pub(crate) mod places;
 pub(crate) mod restarts;
 pub(crate) mod services;
 pub(crate) mod system;

@@ -24,6 +24,8 @@ pub(crate) type FailsLookup = fn(Option<&Unit>, &str) -> bool;
 pub(crate) struct Names {
     /// The names that are not hosts: `etcd`, `mesh` and Services.
     published: RefCell<BTreeMap<String, Vec<IpAddr>>>,
+    /// The hosts at which the test has pointed names.
+    aliases: RefCell<BTreeMap<String, String>>,
     /// The number of lookups by each address, which keys their random order.
     lookups: RefCell<BTreeMap<IpAddr, u64>>,
     pub fails_lookup: FailsLookup,
@@ -35,11 +37,22 @@ pub(crate) fn names() -> Rc<Names> {
 
 impl Names {
     pub fn new(fails_lookup: FailsLookup) -> Self {
-        Names { published: RefCell::default(), lookups: RefCell::default(), fails_lookup }
+        let (published, aliases, lookups) = Default::default();
+        Names { published, aliases, lookups, fails_lookup }
+    }
+
+    pub fn point(&self, name: &str, host: &str) {
+        self.aliases.borrow_mut().insert(name.to_owned(), host.to_owned());
+    }
+
+    /// Returns the present address of a host, or of the host behind an alias.
+    pub fn address_of(&self, name: &str) -> Option<IpAddr> {
+        let aliased = self.aliases.borrow().get(&normalise(name)).cloned();
+        Some(machines().follow(host(aliased.as_deref().unwrap_or(name))?))
     }
 
     pub fn is_published(&self, name: &str) -> bool {
-        self.published.borrow().contains_key(name)
+        self.published.borrow().contains_key(name) || self.aliases.borrow().contains_key(name)
     }
 
     #[cfg(feature = "etcd")]
@@ -74,7 +87,7 @@ impl Names {
             return Lookup::Found(vec![ip]);
         } else if (self.fails_lookup)(caller.as_deref(), &env.identity().machine) {
             return Lookup::Failed;
-        } else if let Some(ip) = host(name) {
+        } else if let Some(ip) = self.address_of(name) {
             return Lookup::Found(vec![ip]);
         }
         let name = normalise(name);
@@ -84,6 +97,7 @@ impl Names {
         let Some(mut ips) = services().addresses(short, namespace).or(published) else {
             return Lookup::Unknown;
         };
+        ips.iter_mut().for_each(|ip| *ip = machines().follow(*ip));
         let lookups =
             *self.lookups.borrow_mut().entry(env.ip()).and_modify(|count| *count += 1).or_default();
         env.rng(&format!("lookup {lookups}")).shuffle(&mut ips);
@@ -97,7 +111,9 @@ impl Names {
     pub(super) fn report_unknown(&self, env: &Env, name: &str) {
         if !config().allows_unknown_names {
             let mut known = machines().names();
-            known.extend(self.published.borrow().keys().cloned());
+            known.extend(
+                self.published.borrow().keys().chain(self.aliases.borrow().keys()).cloned(),
+            );
             let client = process_label(&env.identity().machine, &env.identity().process);
             fail(format!(
                 "{client} tried to connect to the unknown host {name:?}; expected one of {known:?}. \

@@ -61,8 +61,14 @@ impl Units {
 
     /// Starts a unit again if it is down and its host has power. Returns whether it did.
     pub fn relaunch(&self, unit: &Rc<Unit>) -> bool {
-        let can_start = !unit.process().is_alive() && world().has_power(&unit.host);
-        let Some(launch) = unit.launch.as_ref().filter(|_| can_start) else { return false };
+        !unit.process().is_alive() && self.supersede(unit)
+    }
+
+    /// The same even if it is running. Faults then no longer select the old process.
+    pub fn supersede(&self, unit: &Rc<Unit>) -> bool {
+        let Some(launch) = unit.launch.as_ref().filter(|_| world().has_power(&unit.host)) else {
+            return false;
+        };
         unit.process.replace(launch());
         unit.is_stopping.set(false);
         unit.has_met_disk_error.set(false);
@@ -100,6 +106,13 @@ impl Units {
     /// Returns every process that has ever run, with its unit.
     pub fn history(&self) -> BTreeMap<ProcessId, Rc<Unit>> {
         self.by_process.borrow().clone()
+    }
+
+    /// Returns the unit of a `sim.host` or a `sim.program`.
+    pub fn of_host(&self, host: &str) -> Option<Rc<Unit>> {
+        let is_main =
+            |unit: &&Rc<Unit>| unit.host == host && unit.name == host && unit.launch.is_some();
+        self.current.borrow().iter().find(is_main).cloned()
     }
 
     pub fn of(&self, process: ProcessId) -> Option<Rc<Unit>> {

@@ -62,6 +62,14 @@ pub(crate) fn describe_dead_connections() -> String {
     lines.into_iter().collect()
 }
 
+/// Returns the number of connections of the user's programs whose other end is gone, and will never tell them so.
+#[cfg(feature = "programs")]
+pub(crate) fn count_dead_connections() -> usize {
+    let running =
+        units().current().into_iter().map(|unit| unit.process()).filter(Process::is_alive);
+    running.map(|process| world().dead_flows(&process).len()).sum()
+}
+
 fn describe_peers(process: &Process) -> Option<String> {
     let peers = world().peers(process).into_iter().map(|(address, process)| {
         process.map_or(address.to_string(), |process| units().label(process))

@@ -22,7 +22,8 @@ pub(crate) struct Config {
     pub shuffles_tasks: bool,
     pub simulates_os: bool,
     pub allows_unknown_names: bool,
-    pub start: WallTime,
+    /// Without one, a search also tries other dates.
+    pub start_date: Option<WallTime>,
     pub budget: usize,
     pub cpu_limit: Duration,
     /// If set, it replaces random chaos.
@@ -47,7 +48,7 @@ impl Default for Config {
             shuffles_tasks: true,
             simulates_os: true,
             allows_unknown_names: false,
-            start: WallTime::from_unix(DEFAULT_START),
+            start_date: None,
             budget: 500,
             cpu_limit: Duration::from_secs(10),
             schedule: None,
@@ -62,6 +63,18 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns the date on which disks are prepared, and on which runs start unless their schedule has another.
+    pub fn usual_start(&self) -> WallTime {
+        self.start_date.unwrap_or(WallTime::from_unix(DEFAULT_START))
+    }
+
+    pub fn start(&self) -> WallTime {
+        let crossing = self.schedule.as_ref().and_then(|schedule| schedule.crossing);
+        crossing.map_or(self.usual_start(), |it| {
+            WallTime(WallTime::from_unix(it.second).0 - it.after.as_nanos() as i64)
+        })
+    }
+
     /// Returns whether real programs start in the way that stalls need.
     #[cfg(feature = "programs")]
     pub fn watches_threads(&self) -> bool {

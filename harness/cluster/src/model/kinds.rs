@@ -53,11 +53,12 @@ macro_rules! kinds {
         pub const KINDS: &[Chaos] = &[$(Chaos::$kind),+];
 
         impl Chaos {
-            /// Every kind except [`HttpError`](Self::HttpError), including those that later releases add. A
+            /// Every kind that any deployment can meet, including those that later releases add. It lacks
+            /// [`Failover`](Self::Failover), [`NewAddress`](Self::NewAddress) and [`HttpError`](Self::HttpError). A
             /// [search](crate::Builder::search) spends no runs on the kinds that cannot affect their target.
             pub const ANY: &[Chaos] = match &[$(Chaos::$kind),+] {
-                [others @ .., Chaos::HttpError] => others,
-                _ => panic!("`HttpError` has to be the last kind"),
+                [others @ .., Chaos::Failover, Chaos::NewAddress, Chaos::HttpError] => others,
+                _ => panic!("the kinds that a test has to name come last"),
             };
 
             pub(crate) fn actions(self) -> &'static [Action] {
@@ -71,14 +72,21 @@ macro_rules! kinds {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub(crate) enum Action {
             $($($action,)+)+
+            /// Begins the operation that is its peer. It is of no kind, so any window allows it.
+            Begin,
         }
 
         impl Action {
-            pub const ALL: &[Action] = &[$($(Action::$action,)+)+];
+            pub const ALL: &[Action] = &[$($(Action::$action,)+)+ Action::Begin];
 
-            pub fn kind(self) -> Chaos {
+            pub fn is_crash(self) -> bool {
+                self.traits().stops_programs && self != Action::Pause
+            }
+
+            pub fn kind(self) -> Option<Chaos> {
                 match self {
-                    $($(Action::$action)|+ => Chaos::$kind,)+
+                    $($(Action::$action)|+ => Some(Chaos::$kind),)+
+                    Action::Begin => None,
                 }
             }
 
@@ -86,12 +94,14 @@ macro_rules! kinds {
             pub fn words(self) -> &'static str {
                 match self {
                     $($(Action::$action => concat!($words, " "),)+)+
+                    Action::Begin => "let ",
                 }
             }
 
             pub fn traits(self) -> Traits {
                 match self {
                     $($(Action::$action => $traits,)+)+
+                    Action::Begin => Traits { peer_word: Some("meet"), is_instant: true, ..SUDDEN },
                 }
             }
         }
@@ -151,6 +161,11 @@ kinds! {
     /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. Only a
     /// [search](crate::Builder::search) injects it.
     Stall { Stall "stall a thread of" SUDDEN }
+    /// Switches a `Postgres` or a `Redis` to a new server without losing data, as a managed database does. Its name
+    /// leads to the new one, and open connections stay on the old one, which is read-only from then on.
+    Failover { FailOver "fail over" Traits { is_instant: true, ..SUDDEN } }
+    /// Kills a host's program, and restarts it later with another IP address, as happens to a pod or a container.
+    NewAddress { Move "give a new address to" Traits { pair_cost: 1, ..STOP } }
     /// Answers an HTTP/1 request with a 503, before or after the server has handled it. Only a proxy in between
     /// could do that, so [`ANY`](Self::ANY) leaves it out.
     HttpError {

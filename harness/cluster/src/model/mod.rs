@@ -8,6 +8,7 @@ pub(crate) mod message;
 pub(crate) mod naming;
 pub(crate) mod observed;
 pub(crate) mod outcome;
+pub(crate) mod place;
 pub(crate) mod pod;
 pub(crate) mod schedule;
 pub(crate) mod suite;

@@ -1,5 +1,7 @@
 //! The names of hosts and processes.
 
+use std::net::IpAddr;
+
 /// The host of the test's own connections.
 pub(crate) const TEST_HOST: &str = "test";
 /// The longest label in DNS. Linux has a similar limit for the whole name of a host.
@@ -7,6 +9,12 @@ const NAME_MAX: usize = 63;
 
 pub(crate) fn spare_host(index: usize) -> String {
     format!("spare host {index}")
+}
+
+/// Returns the further addresses of a spare host, through which it cycles when it moves.
+pub(crate) fn spare_addresses(index: usize) -> [IpAddr; 3] {
+    [101, 102, 103]
+        .map(|network| [10, network, (index / 250) as u8, (index % 250 + 1) as u8].into())
 }
 
 pub(crate) fn process_label(host: &str, process: &str) -> String {

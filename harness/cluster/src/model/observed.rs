@@ -28,6 +28,8 @@ pub(crate) struct Observed {
     /// A hash of each two consecutive calls with their outcomes, without numbers.
     pub patterns: BTreeSet<u64>,
     pub suite: Option<SuiteRun>,
+    /// The time zones that programs have loaded, in that order.
+    pub zones: Vec<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -73,7 +73,6 @@ impl Directory {
         if short.as_os_str().is_empty() { ".".to_owned() } else { short.display().to_string() }
     }
 
-    #[cfg(feature = "programs")]
     pub fn root(&self) -> Option<PathBuf> {
         self.root.get().cloned()
     }

@@ -16,6 +16,9 @@ const SHOWN_MESSAGES: usize = 24;
 /// A race has at least two requests.
 const SHOWN_MESSAGES_OF_A_RACE: usize = 40;
 
+/// Equal messages that are closer than this belong to concurrent calls.
+const RETRY_GAP: Duration = Duration::from_millis(100);
+
 /// The messages that the user's code has sent or was sent.
 #[derive(Default)]
 pub(super) struct Messages {
@@ -94,6 +97,27 @@ impl Messages {
         labels
     }
 
+    /// Returns the indices of the messages that only repeat an earlier one, and that a later one repeats again.
+    fn retries(&self) -> BTreeSet<usize> {
+        let mut alike = BTreeMap::<_, Vec<usize>>::new();
+        for (index, message) in
+            self.recent.iter().enumerate().filter(|(_, it)| it.fate == Fate::Sent)
+        {
+            let hosts = message.flow.map(|address| address.ip());
+            let faults = self.faults.iter().filter(|fault| **fault <= self.dropped + index).count();
+            alike.entry((faults, hosts, message.size, message.text())).or_default().push(index);
+        }
+        let is_retry = |&[earlier, own, _]: &[usize; 3]| {
+            (self.recent[own].at >= self.recent[earlier].at + RETRY_GAP).then_some(own)
+        };
+        alike
+            .values()
+            .flat_map(|indices| {
+                indices.get(1..).unwrap_or_default().array_windows().filter_map(is_retry)
+            })
+            .collect()
+    }
+
     /// Returns the indices of the messages to show: mostly those after the last faults, then those
     /// before them, and then the last ones.
     ///
@@ -104,7 +128,8 @@ impl Messages {
         let mut conversations = BTreeMap::<_, Vec<usize>>::new();
         // In a race, the start of each connection would push its statements out.
         let is_race = self.is_race;
-        let messages = self.recent.iter().enumerate();
+        let retries = self.retries();
+        let messages = self.recent.iter().enumerate().filter(|(index, _)| !retries.contains(index));
         for (index, message) in
             messages.filter(|(_, it)| !is_race || it.decoded.is_none() || it.is_telling())
         {

@@ -14,6 +14,7 @@ pub(crate) mod journal;
 mod messages;
 pub(crate) mod observer;
 pub(crate) mod report;
+pub(crate) mod requests;
 pub(crate) mod retry;
 pub(crate) mod timeline;
 
@@ -53,7 +54,6 @@ pub(crate) fn add<T: Any>(part: T) {
     PARTS.with_borrow_mut(|parts| parts.push(Rc::new(part)));
 }
 
-#[cfg(feature = "programs")]
 pub(crate) fn replace<T: Any>(part: T) {
     let old = PARTS.with_borrow_mut(|parts| {
         let slot = parts.iter_mut().find(|old| old.is::<T>())?;

@@ -6,6 +6,10 @@ use std::rc::Rc;
 use crate::model::observed::Observed;
 use crate::state;
 
+/// A program that lists time zones opens hundreds.
+#[cfg(feature = "programs")]
+const ZONES_MAX: usize = 16;
+
 #[derive(Default)]
 pub(crate) struct Observer {
     observed: RefCell<Observed>,
@@ -24,6 +28,14 @@ impl Observer {
 
     pub fn evaluate(&self, condition: String, is_met: bool) {
         self.update(|observed| *observed.conditions.entry(condition).or_default() |= is_met);
+    }
+
+    #[cfg(feature = "programs")]
+    pub fn note_zone(&self, name: &str) {
+        let zones = &mut self.observed.borrow_mut().zones;
+        if zones.len() < ZONES_MAX && !zones.iter().any(|known| known == name) {
+            zones.push(name.to_owned());
+        }
     }
 
     #[cfg(feature = "proptest")]

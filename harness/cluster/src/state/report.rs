@@ -12,6 +12,9 @@ use super::journal::journal;
 use crate::model::outcome::{Reason, inconclusive};
 use crate::state::{self, world};
 
+/// Returns a hint that matters only if a wait runs out of time.
+type TimeoutHint = Box<dyn FnOnce() -> Option<String>>;
+
 /// A run keeps this many different warnings.
 const WARNINGS_MAX: usize = 20;
 /// The same for hints.
@@ -23,8 +26,7 @@ pub(crate) struct Report {
     entries: RefCell<Vec<Entry>>,
     warnings: RefCell<Vec<String>>,
     hints: RefCell<BTreeSet<String>>,
-    /// A hint that matters only if a wait runs out of time.
-    timeout_hint: Cell<Option<String>>,
+    timeout_hint: Cell<Option<TimeoutHint>>,
     /// The first reason why a pass would mean nothing. A failure still counts.
     gap: OnceCell<String>,
     /// The first difference from a real system that can have caused a failure. A pass still counts.
@@ -171,12 +173,13 @@ impl Report {
     }
 
     /// Keeps a hint for [`Self::on_timeout`]. It replaces an earlier one.
-    pub fn hint_on_timeout(&self, text: String) {
-        self.timeout_hint.set(Some(text));
+    pub fn hint_on_timeout(&self, hint: impl FnOnce() -> Option<String> + 'static) {
+        self.timeout_hint.set(Some(Box::new(hint)));
     }
 
+    /// Has to be called while the wait still goes on.
     pub fn on_timeout(&self) {
-        if let Some(text) = self.timeout_hint.take() {
+        if let Some(text) = self.timeout_hint.take().and_then(|hint| hint()) {
             self.hint(text);
         }
     }

@@ -171,7 +171,8 @@ impl Timeline {
             Length::OneScreen => (fold(report().lines(), messages.first_fault), messages.select()),
             Length::Complete => (report().lines(), Vec::from_iter(0..messages.recent.len())),
         };
-        let start = Timestamp::from_nanosecond(config().start.0.into()).expect("it is before 2201");
+        let start =
+            Timestamp::from_nanosecond(config().start().0.into()).expect("it is before 2201");
         let mut text = format!("{TITLE} (the date is {}):\n", start.strftime("%F"));
         let mut entries = entries.iter().peekable();
         let mut unseen = selected.first().copied().unwrap_or_default();

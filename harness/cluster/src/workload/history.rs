@@ -12,9 +12,9 @@ use harness_env::rng::derive;
 use harness_histories::model::{self, BUDGET, Call, Outcome, Verdict};
 use harness_histories::timeline::Moment;
 use harness_sim::watchdog;
-use tokio::time::sleep;
 
 use super::chart::{chart, describe_outcome};
+use super::pacing::Pacing;
 use crate::model::error::{Error, Result};
 use crate::model::observed::CallCounts;
 use crate::search::injector::injector;
@@ -24,8 +24,6 @@ use crate::state::retry::eventually;
 use crate::state::timeline::timeline;
 use crate::state::world;
 
-/// A client waits this long after an error. Otherwise a short outage would use up all its operations.
-const ERROR_PAUSE: Duration = Duration::from_secs(1);
 /// How long [`History::read`] tries.
 const READ_LIMIT: Duration = Duration::from_mins(5);
 /// A message names this many lost or duplicated items.
@@ -62,10 +60,14 @@ pub(crate) async fn run<'a, Op: Debug + 'a, R: Debug>(
         History { caller: Box::new(caller), calls: RefCell::default(), events: Cell::new(0) };
     let client_count = clients.min(operations.len());
     let waiting = RefCell::new(operations.into_iter());
-    let next = || waiting.borrow_mut().next();
-    let has_work = || waiting.borrow().len() > 0;
+    let (pacing, remaining) = (Pacing::default(), || waiting.borrow().len());
+    let next = async || {
+        pacing.admit(remaining).await;
+        waiting.borrow_mut().next()
+    };
     let run_client = async |client| {
-        while let Some(operation) = next() {
+        let mut errors = 0;
+        while let Some(operation) = next().await {
             let faults = injector().map(|injector| injector.ended_faults());
             let variant = variant(&operation);
             count(&place, &variant, |calls| calls.all += 1);
@@ -82,12 +84,17 @@ pub(crate) async fn run<'a, Op: Debug + 'a, R: Debug>(
                 let outcome = describe_outcome(&history.calls.borrow()[index]);
                 report().detail(format!("client {client}: {outcome}"));
             }
-            if result.is_err() && has_work() {
-                sleep(ERROR_PAUSE).await;
+            match result {
+                Ok(()) => errors = 0,
+                Err(_) if remaining() > 0 => {
+                    pacing.pause_after_error(remaining(), &mut errors).await
+                }
+                Err(_) => {}
             }
         }
     };
     join_all((1..=client_count).map(&run_client)).await;
+    pacing.finish().await;
     history.observe_patterns();
     history
 }

@@ -7,3 +7,4 @@ mod chart;
 pub(crate) mod history;
 #[cfg(feature = "proptest")]
 pub(crate) mod input;
+mod pacing;

@@ -3,6 +3,7 @@
 
 mod adapters;
 mod advice;
+mod aim;
 mod benchmark;
 mod blocking;
 mod c_variants;
@@ -15,6 +16,7 @@ mod kubernetes;
 mod lines;
 mod linux;
 mod message_faults;
+mod operations;
 mod pins;
 mod pods;
 mod processes;

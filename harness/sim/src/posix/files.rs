@@ -14,7 +14,7 @@ use super::{FileCall, FileRead, Result, file_times, footprint, joined, kept, wit
 use crate::fabric::kernels;
 use crate::model::ids::ProcessId;
 use crate::state::current;
-use crate::state::io_events::{self, Operation};
+use crate::state::io_events::{self, Edit, Operation};
 use crate::thread::handoff::on_run_thread;
 use crate::thread::role::{Role, is_inside, role, unsimulated};
 
@@ -136,7 +136,12 @@ pub(super) fn announce_change(call: FileCall<'_>, path: &Path) {
         let Some(process) = current::process().filter(|_| !current::is_dead()) else {
             return false;
         };
-        io_events::report(process, Operation::FileChange, || Some(path.to_owned()));
+        let edit = match call {
+            FileCall::Write => Edit::Write,
+            FileCall::Rename(_) => Edit::Rename,
+            _ => Edit::Name,
+        };
+        io_events::report(process, Operation::FileChange(edit), || Some(path.to_owned()));
         !current::is_dead()
     });
     if is_made {

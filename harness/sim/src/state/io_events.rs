@@ -27,8 +27,21 @@ pub enum Operation {
     Sync,
     /// A file or directory is about to be synced.
     SyncStart,
-    /// A real file is about to be created, written, renamed or removed.
-    FileChange,
+    /// A real file is about to change.
+    FileChange(Edit),
+}
+
+/// The way in which a file changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Edit {
+    /// It gets further data, or data at an unknown place.
+    Write,
+    /// A write or a truncation destroys some of its data.
+    Overwrite,
+    /// Another file takes its name.
+    Rename,
+    /// It is created or removed.
+    Name,
 }
 
 /// A call that has just succeeded, or an imminent file change or sync.

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rustix::fs::{OFlags, fcntl_getfl};
+use rustix::event::PollFlags;
+use rustix::fs::{OFlags, fcntl_getfl, readlinkat};
 
 use super::Scheduler;
+use super::syscalls::events;
 use crate::calls::Call;
 use crate::exit::Exit;
 use crate::incident::Incident;
@@ -131,6 +133,25 @@ impl Scheduler {
         let first = self.processes.get(&self.first).filter(|_| !read.is_empty());
         let watches = first.is_some_and(|first| !pipes(first, OFlags::WRONLY).is_disjoint(&read));
         self.processes.get_mut(&pid).expect("a thread has a process").watches_first = Some(watches);
+    }
+
+    /// Notes a file that a thread opens, if that is a time zone.
+    pub(super) fn note_zone(&mut self, index: usize, path: &str) {
+        let target = (path == "/etc/localtime").then(|| {
+            let link = self.threads[index].task.open_path(path.as_ref(), OFlags::NOFOLLOW)?;
+            readlinkat(link, "", []).ok()?.into_string().ok()
+        });
+        let name = target.flatten();
+        let name = name.as_deref().unwrap_or(path).rsplit_once("/zoneinfo/").map(|(_, name)| name);
+        self.incidents.extend(name.map(|name| Incident::Zone(name.to_owned())));
+    }
+
+    /// Returns how many sockets its processes still hold whose peers have closed or reset them.
+    pub fn count_dead_sockets(&self) -> usize {
+        let copies = self.processes.values().flat_map(|process| {
+            process.descriptors().flat_map(|number| process.descriptor(number))
+        });
+        copies.filter(|copy| events(copy, PollFlags::RDHUP).contains(PollFlags::RDHUP)).count()
     }
 
     /// Notes the end of a call of `kill`.

@@ -170,6 +170,7 @@ impl Scheduler {
             Tracee(tid).wait();
         })?;
         self.hold(self.threads.len() - 1, over(), None);
+        self.add_library_sites(self.threads[self.threads.len() - 1].pid);
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use crate::kernel::{Notification, Registers, Reply, Stop};
 use crate::process::BREAKPOINT_SIZE;
 use crate::stalls::stack::Code;
 use crate::stalls::{
-    Author, Deadlock, Mechanism, Operand, PYTHON_DESCRIPTOR, Verdict, Visit, Watcher,
+    ATOMIC, Author, Deadlock, Mechanism, Operand, PYTHON_DESCRIPTOR, Verdict, Visit, Watcher,
 };
 
 /// An argument this close above the stack pointer is the place for a result or a guard, and the lock is the next one.
@@ -38,7 +38,10 @@ impl Scheduler {
         self.watcher = Some(watcher);
         // A program that has not begun yet gets its breakpoints when it does.
         let pids = Vec::from_iter(self.processes.keys().copied().filter(|_| self.is_traced));
-        pids.into_iter().for_each(|pid| self.add_sites(pid));
+        for pid in pids {
+            self.add_sites(pid);
+            self.add_library_sites(pid);
+        }
     }
 
     /// Sets the breakpoints that the watcher wants in a process.
@@ -47,6 +50,16 @@ impl Scheduler {
             let process = self.processes.get_mut(&pid).expect("a thread has a process");
             process.start_python_hook();
             process.break_at_sites(scanner, |point| watcher.wants(point));
+        }
+    }
+
+    /// The same in its shared libraries, if it has threads. A server of many processes has dozens, and no use for them.
+    pub(super) fn add_library_sites(&mut self, pid: i32) {
+        if let Some((watcher, scanner)) = self.watcher.as_ref().zip(self.settings.scanner)
+            && self.threads.iter().filter(|thread| thread.pid == pid).count() > 1
+        {
+            let process = self.processes.get_mut(&pid).expect("a thread has a process");
+            process.break_in_libraries(scanner, |point| watcher.wants(point));
         }
     }
 
@@ -153,6 +166,7 @@ impl Scheduler {
         let Some(site) = sites.get(&registers.rip) else { return Ok(false) };
         tracee.set_registers(registers);
         let mut visit = self.visit(index, &site.point, Mechanism::Native, registers.rip);
+        visit.is_atomic = site.point.starts_with(ATOMIC);
         (visit.author, visit.object) =
             (site.author, object(site.operand, registers, process.is_go()));
         if process.is_go() {
@@ -204,6 +218,7 @@ impl Scheduler {
             object: site,
             turn: self.turns,
             has_rivals: self.threads.len() > 1,
+            is_atomic: false,
         }
     }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -36,6 +36,8 @@ pub(super) struct Overlay {
 
 struct Entry {
     path: PathBuf,
+    /// The index of its directory, if that is saved.
+    parent: Option<usize>,
     /// Whether the path is followed, as it is for a file without a name.
     flags: AtFlags,
     body: Body,
@@ -92,10 +94,10 @@ impl Files {
         let mut files = Files { store, entries, overlays, used, originals };
         let mut first_names = BTreeMap::new();
         for top in tops.into_iter().chain(others.iter().cloned()) {
-            files.add(top, AtFlags::SYMLINK_NOFOLLOW, &mut first_names)?;
+            files.add((top, None), AtFlags::SYMLINK_NOFOLLOW, &mut first_names)?;
         }
         for path in nameless {
-            files.add(path, AtFlags::empty(), &mut first_names)?;
+            files.add((path, None), AtFlags::empty(), &mut first_names)?;
         }
         for entry in &mut files.entries {
             let is_pinned =
@@ -109,7 +111,7 @@ impl Files {
 
     fn add(
         &mut self,
-        path: PathBuf,
+        (path, parent): (PathBuf, Option<usize>),
         flags: AtFlags,
         first_names: &mut BTreeMap<FileId, usize>,
     ) -> Result<()> {
@@ -135,8 +137,10 @@ impl Files {
         });
         let attributes = has_attributes.then(|| Attributes::save(&path)).transpose()?;
         let (present, is_mapped) = (original, false);
+        let own = Some(self.entries.len());
         self.entries.push(Entry {
             path,
+            parent,
             flags,
             body,
             attributes,
@@ -145,7 +149,7 @@ impl Files {
             view,
             is_mapped,
         });
-        children.into_iter().try_for_each(|child| self.add(child, flags, first_names))
+        children.into_iter().try_for_each(|child| self.add((child, own), flags, first_names))
     }
 
     /// The directories of an overlay are `ROOT/LAYER/upper` and `ROOT/LAYER/work`.
@@ -162,9 +166,22 @@ impl Files {
             return refuse("gives a name to a temporary file");
         }
         let mut renamed = Vec::new();
+        let mut open = None::<(usize, OwnedFd)>;
         for index in 0..self.entries.len() {
-            let Entry { path, flags, present, .. } = &self.entries[index];
-            let found = Stamp::of(path, *flags).ok();
+            let Entry { path, flags, present, parent, .. } = &self.entries[index];
+            // A directory is repaired before its entries are looked at.
+            if let Some(parent) = parent.filter(|it| open.as_ref().is_none_or(|open| open.0 != *it))
+            {
+                let flags = OFlags::PATH | OFlags::CLOEXEC;
+                open = Some((
+                    parent,
+                    rustix::fs::open(&self.entries[parent].path, flags, Mode::empty())?,
+                ));
+            }
+            let found = match (parent.and(open.as_ref()), path.file_name()) {
+                (Some((_, directory)), Some(name)) => Stamp::within(directory.as_fd(), name).ok(),
+                _ => Stamp::of(path, *flags).ok(),
+            };
             if found != Some(*present) || !present.is_sensitive() {
                 self.used.insert(index);
                 self.repair_entry(index, found, &mut renamed)?;
@@ -174,7 +191,7 @@ impl Files {
             if let Entry { path, body: Body::Directory(names), .. } = &self.entries[index]
                 && arrange(path, names)?
             {
-                let is_child = |child: &usize| self.entries[*child].path.parent() == Some(path);
+                let is_child = |child: &usize| self.entries[*child].parent == Some(index);
                 self.used.extend(Vec::from_iter((index..self.entries.len()).filter(is_child)));
             }
         }
@@ -209,6 +226,8 @@ impl Files {
                 self.remove(&entry.path);
                 self.create(entry)?;
                 renamed.push(entry.path.clone());
+                // The run need not have touched this directory, if it has removed another name of the file.
+                self.used.extend(entry.parent);
             }
             // The run may have taken the permissions that we need.
             Some(found) if entry.attributes.is_some() && found.mode & 0o700 != 0o700 => {

@@ -3,6 +3,7 @@
 //! Every change sets a file's `ctime`, except a write through a shared mapping. But `mmap` sets the `atime`, as long as
 //! that is older than the `ctime` (`relatime`). Restoring a file makes it so.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
@@ -27,6 +28,11 @@ pub(super) struct Stamp {
 impl Stamp {
     pub fn of(path: &Path, flags: AtFlags) -> io::Result<Self> {
         Ok(Stamp::new(&statx(CWD, path, flags, FIELDS)?))
+    }
+
+    /// The same for an entry of an open directory. That is much faster than a path through /proc.
+    pub fn within(directory: BorrowedFd<'_>, name: &OsStr) -> io::Result<Self> {
+        Ok(Stamp::new(&statx(directory, name, AtFlags::SYMLINK_NOFOLLOW, FIELDS)?))
     }
 
     fn new(status: &Statx) -> Self {

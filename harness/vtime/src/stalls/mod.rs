@@ -3,7 +3,7 @@
 //! | point | how the thread gets to us |
 //! |---|---|
 //! | a system call that does not wait | as always |
-//! | an atomic instruction, or a call of a lock function | a breakpoint at one of the executable's `sites` |
+//! | an atomic instruction, or a call of a lock function | a breakpoint at one of the `sites` of the executable or a library |
 //! | a call or a loop in Python | the hook in `python/sitecustomize.py` makes a system call |
 //!
 //! A [`Watcher`] sees each [`Visit`] of a point, and gives a [`Verdict`]. A visit that passes changes no order, so a run
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 pub use sites::{Binary, Scanner};
-pub(crate) use sites::{Operand, Site};
+pub(crate) use sites::{Operand, Site, libraries};
 
 use crate::container::Root;
 
@@ -30,6 +30,8 @@ use crate::container::Root;
 /// A stopped goroutine keeps its processor, and the signals with which Go would preempt it cost time and change nothing.
 pub(crate) const TWO_PROCESSORS: [(&str, &str); 3] =
     [("GOMAXPROCS", "2"), ("GODEBUG", "asyncpreemptoff=1"), ("TOKIO_WORKER_THREADS", "2")];
+/// The first word of a point that takes no lock.
+pub(crate) const ATOMIC: &str = "atomic";
 /// It comes first in `PYTHONPATH`.
 pub(crate) const PYTHON_FOLDER: &str = "/etc/anatomy/python";
 /// The hook writes to this descriptor, which no process can have.
@@ -53,6 +55,15 @@ pub enum Author {
     Library,
     /// That of the standard library or of a scheduler.
     Runtime,
+}
+
+impl Author {
+    /// Returns the author of such code in a shared library. Those of the distribution are nobody's own.
+    pub(crate) fn in_library(self, path: &Path) -> Self {
+        let is_installed =
+            ["/lib", "/lib64", "/usr/lib", "/usr/lib64"].iter().any(|it| path.starts_with(it));
+        if is_installed { self.max(Author::Library) } else { self }
+    }
 }
 
 /// How a point is reached.
@@ -85,6 +96,8 @@ pub struct Visit<'a> {
     pub turn: u64,
     /// Whether the program has another thread or process.
     pub has_rivals: bool,
+    /// Whether it is an atomic operation. Most of those only count references.
+    pub is_atomic: bool,
 }
 
 /// What becomes of a [`Visit`].

@@ -1,6 +1,6 @@
 //! Judges a function by its name.
 
-use super::Author;
+use super::{ATOMIC, Author};
 
 /// The beginnings of the names of locks, atomics and channels.
 const PRIMITIVES: [&str; 19] = [
@@ -115,7 +115,7 @@ pub(super) fn synchronizes(name: &str) -> Option<&'static str> {
     let locks = LOCKS.iter().any(|it| last.ends_with(it)) && !last.ends_with("unlock");
     let is_atomic = ATOMICS.iter().any(|it| last.starts_with(it));
     let is_channel = ["send", "trysend", "tryrecv"].contains(&&*last);
-    locks.then_some("lock").or(is_channel.then_some("channel")).or(is_atomic.then_some("atomic"))
+    locks.then_some("lock").or(is_channel.then_some("channel")).or(is_atomic.then_some(ATOMIC))
 }
 
 pub(super) fn waits_for_lock(name: &str) -> bool {

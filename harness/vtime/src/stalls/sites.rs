@@ -1,13 +1,15 @@
-//! Finds the instructions of an executable that are points: the atomic ones, and the calls of lock functions.
+//! Finds the instructions of an executable or a library that are points: the atomic ones, and the calls of lock functions.
 //!
 //! A breakpoint at the call, and not in the lock function, tells its callers apart, and costs nothing in the others.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::fs::File;
 use std::hash::Hash;
-use std::io;
+use std::io::{self, Read};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use memchr::memmem;
@@ -16,13 +18,26 @@ use object::{
     Object, ObjectSection, ObjectSymbol, ObjectSymbolTable, RelocationTarget, SymbolKind,
 };
 
-use super::Author;
 use super::names::{self, Language};
-use crate::kernel::Executed;
+use super::{ATOMIC, Author};
 
 /// The locks of these are not those of the program that they run.
 const INTERPRETERS: [&str; 10] =
     ["python", "node", "java", "ruby", "php", "php-fpm", "perl", "dotnet", "beam.smp", "bun"];
+/// The beginnings of the names of the libraries that implement locks. Their callers have the points.
+const RUNTIMES: [&str; 11] = [
+    "ld-",
+    "libc.",
+    "libc-",
+    "libc++",
+    "libdl.",
+    "libgcc_s.",
+    "libm.",
+    "libpthread",
+    "librt.",
+    "libstdc++.",
+    "libstd-",
+];
 const AUTHORS: [Author; 3] = [Author::Own, Author::Library, Author::Runtime];
 const PLT_SECTIONS: [&str; 3] = [".plt", ".plt.sec", ".plt.got"];
 /// The size of `endbr64`, with which an entry of the PLT can begin.
@@ -31,15 +46,15 @@ const ENDBR_SIZE: u64 = 4;
 /// Returns what [`Binary::scan`] does, possibly from a cache.
 pub type Scanner = fn(Binary) -> io::Result<Vec<u8>>;
 
-/// The executable of a process that is stopped.
+/// The executable or a shared library of a process that is stopped.
 pub struct Binary {
     /// Its path in the container.
     pub path: PathBuf,
-    file: Executed,
+    file: File,
 }
 
 /// An instruction that is a point.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Site {
     pub point: String,
     pub author: Author,
@@ -64,7 +79,12 @@ impl Binary {
         let name = path.file_name()?.to_string_lossy();
         let name = name.split(|letter: char| letter.is_ascii_digit()).next()?;
         (!INTERPRETERS.contains(&name)).then_some(())?;
-        Some(Binary { file: Executed::by(pid).ok()?, path })
+        Some(Binary { file: File::open(format!("/proc/{pid}/exe")).ok()?, path })
+    }
+
+    pub(crate) fn library(pid: i32, path: &Path) -> io::Result<Self> {
+        let file = File::open(format!("/proc/{pid}/root{}", path.display()))?;
+        Ok(Binary { file, path: path.to_owned() })
     }
 
     /// Returns a value that changes with the file.
@@ -73,7 +93,7 @@ impl Binary {
     /// As `fstat(2)`.
     pub fn stamp(&self) -> io::Result<impl Hash + use<>> {
         // An overlay gives a file another device.
-        self.file.file().metadata().map(|it| (it.len(), it.ctime(), it.ctime_nsec()))
+        self.file.metadata().map(|it| (it.len(), it.ctime(), it.ctime_nsec()))
     }
 
     /// Returns the table of its sites.
@@ -81,8 +101,30 @@ impl Binary {
     /// # Errors
     /// It cannot be read.
     pub fn scan(&self) -> io::Result<Vec<u8>> {
-        Ok(scan(self.file.map()?.bytes()).unwrap_or_default().into_bytes())
+        let mut bytes = Vec::new();
+        (&self.file).read_to_end(&mut bytes)?;
+        Ok(scan(&bytes).unwrap_or_default().into_bytes())
     }
+}
+
+/// Returns the address and the path of each shared library in a process's file `maps` that can have points.
+pub(crate) fn libraries(maps: &str) -> impl Iterator<Item = (u64, &Path)> {
+    let mappings = maps.lines().filter_map(|line| {
+        let [range, permissions, offset] = Vec::from_iter(line.split(' ').take(3))[..] else {
+            return None;
+        };
+        let start = u64::from_str_radix(range.split_once('-')?.0, 16).ok()?;
+        let offset = u64::from_str_radix(offset, 16).ok()?;
+        Some((start, permissions.contains('x'), offset, Path::new(&line[line.find('/')?..])))
+    });
+    let mappings = Vec::from_iter(mappings);
+    // The loader's cache has such a name too.
+    let with_code = Vec::from_iter(mappings.iter().filter(|it| it.1).map(|it| it.3));
+    mappings.into_iter().filter_map(move |(start, _, offset, path)| {
+        let name = path.file_name()?.to_str()?;
+        let is_library = name.contains(".so") && !RUNTIMES.iter().any(|it| name.starts_with(it));
+        (offset == 0 && is_library && with_code.contains(&path)).then_some((start, path))
+    })
 }
 
 impl Site {
@@ -121,17 +163,28 @@ struct Function {
     size: u64,
 }
 
+impl Function {
+    fn of<'a>(symbol: &impl ObjectSymbol<'a>) -> Self {
+        Function {
+            name: Some(names::plain(symbol.name().unwrap_or_default())),
+            size: symbol.size(),
+        }
+    }
+}
+
 fn scan(file: &[u8]) -> Option<String> {
     let elf = ElfFile64::<object::LittleEndian>::parse(file).ok()?;
     let text = elf.section_by_name(".text")?;
     let (language, mut functions) = functions(&elf, file);
-    if functions.is_empty() {
-        functions.insert(text.address(), Function { name: None, size: text.size() });
+    let is_stripped = functions.is_empty();
+    if is_stripped {
+        functions = exported(&elf, text.address()..text.address() + text.size());
     }
     let targets = targets(&elf, &functions);
     let mut table = String::new();
     for (&address, Function { name, size }) in &functions {
         let author = name.as_ref().map_or(Some(Author::Library), |name| language.author(name));
+        let author = author.map(|it| if is_stripped { it.max(Author::Library) } else { it });
         let code = text.data_range(address, *size).ok().flatten();
         let Some((author, code)) = author.zip(code) else { continue };
         // An unoptimised build loads a function's address some instructions before it calls it.
@@ -187,13 +240,29 @@ fn functions(
         return (Language::Go(module.into_owned()), functions.collect());
     }
     let symbols = elf.symbols().filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
-    let functions = BTreeMap::from_iter(symbols.map(|symbol| {
-        let name = Some(names::plain(symbol.name().unwrap_or_default()));
-        (symbol.address(), Function { name, size: symbol.size() })
-    }));
+    let functions = BTreeMap::from_iter(symbols.map(|it| (it.address(), Function::of(&it))));
     let crates = functions.values().filter_map(|it| it.name.as_ref()?.strip_suffix("::main"));
     let own = crates.into_iter().find(|name| !name.contains(':'));
     (own.map_or(Language::C, |name| Language::Rust(name.to_owned())), functions)
+}
+
+/// Returns the functions that a file without symbols exports, and the rest of its `code` as functions without names.
+fn exported(
+    elf: &ElfFile64<'_, object::LittleEndian>,
+    code: Range<u64>,
+) -> BTreeMap<u64, Function> {
+    let symbols = elf
+        .dynamic_symbols()
+        .filter(|it| it.kind() == SymbolKind::Text && code.contains(&it.address()));
+    let mut functions = BTreeMap::from_iter(symbols.map(|it| (it.address(), Function::of(&it))));
+    let starts = Vec::from_iter(functions.keys().copied().chain([code.end]));
+    let ends = Vec::from_iter(functions.iter().map(|(start, it)| start.saturating_add(it.size)));
+    for (end, next) in
+        [code.start].into_iter().chain(ends).zip(starts).filter(|(end, next)| end < next)
+    {
+        functions.insert(end, Function { name: None, size: next - end });
+    }
+    functions
 }
 
 /// Returns the word for each address through which code can call a lock function: its own, its slot in the GOT, and
@@ -249,7 +318,7 @@ fn atomic(instruction: &Instruction) -> Option<(&'static str, Operand)> {
     let base = instruction.memory_base();
     // On the stack it is only a fence.
     ((instruction.has_lock_prefix() || exchanges) && base != Register::RSP).then_some(())?;
-    let word = if instruction.mnemonic() == Mnemonic::Cmpxchg { "lock" } else { "atomic" };
+    let word = if instruction.mnemonic() == Mnemonic::Cmpxchg { "lock" } else { ATOMIC };
     let register = base.is_gpr64().then(|| base.number());
     Some((word, Operand::Memory(register, instruction.memory_displacement64())))
 }

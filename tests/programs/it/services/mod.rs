@@ -6,6 +6,7 @@
 //! ```
 
 mod inputs;
+mod operations;
 mod outages;
 mod races;
 
@@ -142,8 +143,9 @@ fn replay_stored_pins(name: &str, service: impl AsyncFn(Sim, Version) -> Result 
     }
 }
 
+/// A service without `pinned` is newer than the last release.
 macro_rules! services {
-    ($($file:ident::$service:ident),* $(,)?) => {$(
+    ($($file:ident::$service:ident $($pins:ident)?),* $(,)?) => {$(
         mod $service {
             use super::*;
 
@@ -154,12 +156,7 @@ macro_rules! services {
                 find(stringify!($service), $file::$service);
             }
 
-            #[test]
-            #[ignore = "slow"]
-            fn pins_of_earlier_releases_show_the_bug() {
-                require!(REDIS, installed());
-                replay_stored_pins(stringify!($service), $file::$service);
-            }
+            $(services!(@$pins $file::$service);)?
 
             #[test]
             #[ignore = "slow"]
@@ -169,26 +166,38 @@ macro_rules! services {
             }
         }
     )*};
+    (@pinned $file:ident::$service:ident) => {
+        #[test]
+        #[ignore = "slow"]
+        fn pins_of_earlier_releases_show_the_bug() {
+            require!(REDIS, installed());
+            replay_stored_pins(stringify!($service), $file::$service);
+        }
+    };
 }
 
 services! {
-    races::lost_update,
-    races::check_before_insert,
-    races::write_skew,
-    races::stale_cache_entry,
-    races::gap_in_the_outbox,
-    races::expired_lock,
-    outages::two_statements_without_a_transaction,
-    outages::retried_increment,
-    outages::asynchronous_commit,
-    outages::job_removed_before_its_work,
-    outages::ignored_error_in_a_transaction,
-    outages::transaction_left_open_by_a_deadline,
-    inputs::transfer_to_the_same_account,
-    inputs::second_refund_after_reopening,
-    inputs::large_import_in_chunks,
-    inputs::last_seat_sold_twice,
-    inputs::urgent_job_queued_twice,
+    races::lost_update pinned,
+    races::check_before_insert pinned,
+    races::write_skew pinned,
+    races::stale_cache_entry pinned,
+    races::gap_in_the_outbox pinned,
+    races::expired_lock pinned,
+    outages::two_statements_without_a_transaction pinned,
+    outages::retried_increment pinned,
+    outages::asynchronous_commit pinned,
+    outages::job_removed_before_its_work pinned,
+    outages::ignored_error_in_a_transaction pinned,
+    outages::transaction_left_open_by_a_deadline pinned,
+    inputs::transfer_to_the_same_account pinned,
+    inputs::second_refund_after_reopening pinned,
+    inputs::large_import_in_chunks pinned,
+    inputs::last_seat_sold_twice pinned,
+    inputs::urgent_job_queued_twice pinned,
+    operations::midnight,
+    operations::demoted_primary,
+    operations::cached_address,
+    operations::migration_breaks_the_old_version,
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! cargo test -p example-programs --test it threads:: -- --include-ignored --nocapture
 //! ```
 
-mod races;
+pub mod races;
 mod reports;
 
 use std::path::{Path, PathBuf};
@@ -28,10 +28,11 @@ fn source(name: &str) -> PathBuf {
 }
 
 /// Compiles a file of this directory, unless that is done. A search calls this again in each of its processes.
-fn compiled(compiler: &[&str], name: &str) -> Program {
+fn build(compiler: &[&str], name: &str) -> PathBuf {
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(compiler.concat());
     std::fs::create_dir_all(&directory).unwrap();
-    let program = directory.join(name).with_extension("");
+    let program =
+        directory.join(name).with_extension(if compiler.contains(&"-shared") { "so" } else { "" });
     let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     let lock = std::fs::File::create(program.with_added_extension("lock")).unwrap();
     lock.lock().unwrap();
@@ -48,7 +49,11 @@ fn compiled(compiler: &[&str], name: &str) -> Program {
                 .success()
         );
     }
-    Program::new(program)
+    program
+}
+
+fn compiled(compiler: &[&str], name: &str) -> Program {
+    Program::new(build(compiler, name))
 }
 
 fn c(name: &str) -> Program {

@@ -9,7 +9,7 @@ use anatomy_cluster::{Chaos, Program, Redis, Result, Sim, sim};
 use tokio::time::sleep;
 
 use super::races::{self, get, serve};
-use super::{VIOLATION, c, command, compiled, find, go, is_fixed, python};
+use super::{VIOLATION, build, c, command, compiled, find, go, is_fixed, python};
 use crate::warm::{assert_warm, verify};
 use crate::{REDIS, assert_contains, secs};
 
@@ -49,6 +49,16 @@ fn pin_survives_a_rebuild_and_fails_without_its_function() {
         .schedule(&pin.replace("sell", "buy"))
         .try_search(async |sim| command(sim, program.clone()).await);
     assert_contains(gone.unwrap_err().message, "did not occur");
+}
+
+#[test]
+fn race_in_a_shared_library_is_found() {
+    require!("cc");
+    let library = build(&["cc", "-std=c2x", "-shared", "-fPIC", "-pthread"], "seats.c");
+    let library = library.to_str().unwrap();
+    // The program takes even `main` from the library.
+    let flags = ["cc", "-std=c2x", "-Dmain=unused", "-Wl,--no-as-needed", library];
+    assert_contains(find(&compiled(&flags, "seats.c"), command), "at its 2nd lock in sell");
 }
 
 #[test]

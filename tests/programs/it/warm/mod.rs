@@ -266,7 +266,7 @@ fn most_random_schedules_are_warm_and_some_have_another_seed() {
     require!();
     verify(|| {
         // There are few single faults, so most of the budget goes to random schedules.
-        let search = sim().budget(60).search(async |sim| {
+        let search = sim().budget(60).start_date("2027-06-01").search(async |sim| {
             sim.program("app", shell("sleep 999"));
             sleep(secs(1)).await;
             sim.chaos("app", &[Chaos::Pause]);

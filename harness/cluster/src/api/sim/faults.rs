@@ -11,6 +11,7 @@ use crate::hosts::target::{Target, checked};
 use crate::model::kinds::Chaos;
 use crate::search::injector::injector;
 use crate::state::config;
+use crate::state::conversations::conversations;
 use crate::state::report::Shown::Always;
 use crate::state::report::{Effect, report};
 
@@ -23,7 +24,7 @@ impl Sim {
     /// The individual faults appear in a failure report, but not in snapshots.
     ///
     /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
-    /// is ended, and the search chooses the faults.
+    /// is ended, and the search chooses the faults. [`ActiveFault::only_at`] narrows it to some statements, requests or files.
     ///
     /// # Panics
     /// If `kinds` is empty.
@@ -31,8 +32,8 @@ impl Sim {
     pub fn chaos(self, target: impl Into<Target>, kinds: &[Chaos]) -> ActiveFault {
         assert!(!kinds.is_empty(), "chaos needs at least one kind of fault");
         let target = checked(target);
-        #[cfg(feature = "programs")]
         crate::api::wiring::branch();
+        conversations().name_requests();
         let injector = injector();
         let entry =
             report().log(Always, format!("chaos on {target}"), Effect::Known(injector.is_some()));
@@ -50,7 +51,7 @@ impl Sim {
     }
 
     /// Ends all faults: stops chaos, repairs the network, disks and clocks, restores power, resumes
-    /// paused programs and restarts killed ones.
+    /// paused programs and restarts killed ones. It begins the [operations](Self::meanwhile) that have not begun.
     ///
     /// Held and delayed messages continue, and TCP retransmits at once. A stale request therefore arrives before
     /// anything that the test sends next.

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use harness_env::Env;
-use harness_sim::World;
 
 use super::Sim;
 use crate::hosts::clients;
 use crate::hosts::launch::{erase, start_host};
+use crate::hosts::names::names;
 use crate::hosts::target::{Target, checked};
 use crate::hosts::units::units;
 use crate::hosts::variables::variables;
@@ -123,15 +123,16 @@ impl Sim {
         }
     }
 
-    /// Returns a host's or pod's IP address.
+    /// Returns the present IP address of a host, a pod or an [alias](Self::alias).
     ///
     /// # Panics
     /// If there is no such host or pod.
     #[track_caller]
     pub fn ip(self, name: &str) -> IpAddr {
-        let units = checked(name).units();
+        let units =
+            if names().address_of(name).is_some() { Vec::new() } else { checked(name).units() };
         let pod = units.iter().filter_map(|unit| unit.pod.as_ref()).find(|pod| pod.name == name);
-        match pod.map(|pod| pod.ip).or_else(|| World::lookup(name)) {
+        match pod.map(|pod| pod.ip).or_else(|| names().address_of(name)) {
             Some(ip) => ip,
             None => panic!("{name:?} is not a single host or a running pod"),
         }

@@ -2,6 +2,7 @@
 
 mod faults;
 mod hosts;
+mod operations;
 #[cfg(feature = "etcd")]
 mod servers;
 mod workload;
@@ -69,7 +70,8 @@ impl Sim {
         world().events()
     }
 
-    /// Calls `check` every 250 ms until it succeeds, and returns its value.
+    /// Calls `check` until it succeeds, and returns its value. It pauses for 250 ms in between, and after four seconds
+    /// for a sixteenth of the time so far. The end of a fault of [`chaos`](Self::chaos) makes the pauses short again.
     ///
     /// `check` has to return an error rather than assert, because any panic fails the test. Any `Ok` is
     /// a success, even `Ok(false)`. An attempt can use up the whole limit, so give requests a timeout.

@@ -12,8 +12,8 @@ impl Sim {
     /// Returns a value of a [proptest strategy](proptest::strategy::Strategy).
     ///
     /// [`run`](crate::Builder::run) and [`sweep`](crate::Builder::sweep) draw it from the seed. A
-    /// [`search`](crate::Builder::search) tries many values without faults, injects faults with those that behaved
-    /// most differently, and shrinks the value of a failure. Its pin then replays that value, and fails if the
+    /// [`search`](crate::Builder::search) tries many values without faults, spreads its faults
+    /// over them, and shrinks the value of a failure. Its pin then replays that value, and fails if the
     /// strategy no longer produces it. Values are told apart by their `Debug` text.
     ///
     /// Draw inputs after [`chaos`](Self::chaos) if you can, so that all runs have the same beginning.
@@ -30,8 +30,9 @@ impl Sim {
     /// Lets concurrent clients perform `operations`, and returns the history of their calls for a
     /// [check](History::check).
     ///
-    /// Each client takes the next operation as soon as it is free, and waits a second after an error. The result of
-    /// `call` says what is known:
+    /// Each client takes the next operation as soon as it is free, and waits a second after an error. In a
+    /// [`search`](crate::Builder::search), the clients keep some operations for the time after each fault. None is
+    /// ever repeated. The result of `call` says what is known:
     ///
     /// | result | the operation |
     /// |---|---|

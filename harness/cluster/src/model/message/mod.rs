@@ -8,6 +8,7 @@ mod postgres;
 mod redis;
 mod replaceable;
 mod secrets;
+mod subject;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -20,6 +21,7 @@ pub use self::secrets::hide;
 pub(crate) use self::secrets::hide_bytes;
 #[cfg(feature = "programs")]
 pub(crate) use self::secrets::show;
+pub(crate) use self::subject::{Effect, Subject, Turn, without_ids};
 pub(crate) use self::words::{contains, head, readable_text, stable_words, words};
 
 /// What one write to a connection says.
@@ -65,7 +67,7 @@ pub(crate) enum Decoder {
     Postgres(Box<postgres::Session>),
     /// It has become [`Unreadable`].
     HiddenPostgres,
-    Redis,
+    Redis(redis::Connection),
     Unknown,
 }
 
@@ -79,7 +81,7 @@ impl Decoder {
             *self = match sender {
                 Sender::Server => Decoder::Unknown,
                 _ if postgres::is_start(bytes) => Decoder::Postgres(Box::default()),
-                _ if redis::is_start(bytes) => Decoder::Redis,
+                _ if redis::is_start(bytes) => Decoder::Redis(redis::Connection::default()),
                 _ if http::request(bytes).is_some() => Decoder::Http(http::Connection::default()),
                 _ => Decoder::Unknown,
             };
@@ -87,7 +89,7 @@ impl Decoder {
         let decoded = match self {
             Decoder::Http(connection) => connection.decode(sender, bytes),
             Decoder::Postgres(session) => session.decode(sender, bytes).map(Some),
-            Decoder::Redis => Ok(redis::decode(sender, bytes)),
+            Decoder::Redis(connection) => Ok(connection.decode(sender, bytes)),
             Decoder::New | Decoder::HiddenPostgres | Decoder::Unknown => Ok(None),
         };
         decoded.unwrap_or_else(|Unreadable| {
@@ -105,11 +107,15 @@ impl Decoder {
             Decoder::Postgres(_) => {
                 Some(["ERROR ", "FATAL ", "PANIC "].iter().any(|it| topic.contains(it)))
             }
-            Decoder::Redis => {
+            Decoder::Redis(_) => {
                 Some(bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-")))
             }
             _ => None,
         }
+    }
+
+    pub fn is_for_database(&self) -> bool {
+        matches!(self, Decoder::Postgres(_) | Decoder::HiddenPostgres | Decoder::Redis(_))
     }
 
     /// Returns whether PostgreSQL has a transaction open on this connection.

@@ -8,7 +8,7 @@ use redis_protocol::resp3::types::{OwnedFrame, Resp3Frame};
 
 use super::secrets::{HIDDEN, is_harmless, is_mentioned};
 use super::values::printable;
-use super::{Decoded, Sender, shorten};
+use super::{Decoded, Sender, head, shorten};
 
 const TEXT_MAX: usize = 100;
 const SETUP_COMMANDS: [&str; 4] = ["AUTH", "CLIENT", "HELLO", "SELECT"];
@@ -17,8 +17,26 @@ pub(super) fn is_start(bytes: &[u8]) -> bool {
     matches!(bytes, [b'*', digit, ..] if digit.is_ascii_digit())
 }
 
-/// Returns `None` if the write starts inside a value.
-pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
+#[derive(Default)]
+pub(crate) struct Connection {
+    /// Whether one of the latest commands names a secret, which any string in their replies could then be.
+    asks_for_secret: bool,
+    is_answered: bool,
+}
+
+impl Connection {
+    /// Returns `None` if the write starts inside a value.
+    pub(super) fn decode(&mut self, sender: Sender, bytes: &[u8]) -> Option<Decoded> {
+        let was_answered = std::mem::replace(&mut self.is_answered, sender == Sender::Server);
+        if sender == Sender::Client {
+            self.asks_for_secret =
+                (self.asks_for_secret && !was_answered) || is_mentioned(head(bytes));
+        }
+        decode(sender, bytes, self.asks_for_secret && sender == Sender::Server)
+    }
+}
+
+fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<Decoded> {
     let mut text = String::new();
     // The number of values that each open array lacks.
     let mut open = Vec::<usize>::new();
@@ -31,10 +49,12 @@ pub(super) fn decode(sender: Sender, mut bytes: &[u8]) -> Option<Decoded> {
             text += if text.is_empty() { return None } else { "…" };
             break;
         };
+        let is_string = matches!(bytes, [b'$', digit, ..] if digit.is_ascii_digit());
         bytes = &bytes[size..];
         match item {
             Item::Value(value) => {
-                text += if is_secret(&earlier, &value) { HIDDEN } else { &value };
+                let is_asked = hides_strings && is_string && !is_harmless(value.as_bytes());
+                text += if is_asked || is_secret(&earlier, &value) { HIDDEN } else { &value };
                 earlier.push(value);
             }
             Item::Array(0) => text += "[]",

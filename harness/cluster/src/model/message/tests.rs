@@ -160,6 +160,27 @@ fn redis_shows_arguments_and_replies() {
 }
 
 #[test]
+fn redis_hides_the_reply_to_a_command_that_names_a_secret() {
+    let mut decoder = after(PING);
+    let mut reply = |command: &str| {
+        decoder.decode(Client, command.as_bytes());
+        decoder.decode(Server, b"$6\r\nsesame\r\n").unwrap().text
+    };
+    assert_eq!(reply("*3\r\n+HGET\r\n+user\r\n+password\r\n"), "***");
+    assert_eq!(reply("*2\r\n+GET\r\n+name\r\n"), "sesame");
+    assert_eq!(reply("*2\r\n+GET\r\n+api_token:7\r\n"), "***");
+}
+
+#[test]
+fn http_shows_the_body_of_an_error_and_the_end_of_a_long_path() {
+    let text = |bytes: &[u8]| after(GET).decode(Server, bytes).unwrap().text;
+    assert_eq!(text(b"HTTP/1.1 409 Conflict\r\n\r\nsold out"), "HTTP/1.1 409 Conflict: sold out");
+    assert_eq!(text(b"HTTP/1.1 200 OK\r\n\r\ntea"), "HTTP/1.1 200 OK");
+    let request = format!("POST /{}/cancel HTTP/1.1\r\n\r\n", "orders/".repeat(40));
+    assert!(http::request(request.as_bytes()).unwrap().text.ends_with("/cancel HTTP/1.1"));
+}
+
+#[test]
 fn http_exchange_is_one_request_and_its_final_response() {
     let mut decoder = after(GET);
     let mut exchange =

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 
 use super::secrets::{HIDDEN, is_harmless, show};
 use super::shorten;
+use super::words::with_zeros;
 
 const VALUE_MAX: usize = 40;
 const SHOWN_VALUES: usize = 8;
@@ -31,7 +32,7 @@ const ARRAYS: [u32; 6] = [1005, 1007, 1009, 1015, 1016, 2951];
 pub(super) fn printable(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => show(text, VALUE_MAX),
-        _ => size(bytes),
+        _ => with_zeros(bytes).map_or_else(|| size(bytes), |text| show(&text, VALUE_MAX)),
     }
 }
 

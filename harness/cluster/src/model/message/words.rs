@@ -22,9 +22,28 @@ pub(crate) fn head(message: &[u8]) -> &[u8] {
     &message[..message.len().min(HEAD_SIZE)]
 }
 
+fn is_text(byte: &u8) -> bool {
+    byte.is_ascii_graphic() || byte.is_ascii_whitespace()
+}
+
+/// Spells out the zeros in what is otherwise text, as a damaged file leaves them.
+pub(super) fn with_zeros(bytes: &[u8]) -> Option<String> {
+    let is_damaged_text = bytes.get(..WORD_MIN)?.iter().all(is_text)
+        && bytes.contains(&0)
+        && bytes.iter().all(|byte| is_text(byte) || *byte == 0);
+    let spell = |run: &[u8]| match run {
+        [0] => r"\0".to_owned(),
+        [0, ..] => format!(r"\0×{}", run.len()),
+        text => String::from_utf8_lossy(text).into_owned(),
+    };
+    is_damaged_text.then(|| bytes.chunk_by(|a, b| (*a == 0) == (*b == 0)).map(spell).collect())
+}
+
 /// Returns the text in a message, without what a binary protocol puts around it.
 pub(crate) fn readable_text(head: &[u8]) -> String {
-    let is_text = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    if let Some(text) = with_zeros(head) {
+        return show(&text, TEXT_MAX);
+    }
     let pieces = if is_encrypted(head) {
         Vec::new()
     } else if head.iter().all(is_text) {
@@ -83,6 +102,7 @@ fn message_shows_its_text_without_framing() {
     for (message, expected) in [
         (&b"Q\0\0\0\x0bCOMMIT\0"[..], "COMMIT"),
         (b"+5\n", "+5"),
+        (b"job 7 \0\0\0 \0\n", r"job 7 \0×3 \0"),
         (b"\x1b[31m\xff\0x", ""),
         (b"\x17\x03\x03\0\x10abcdef", ""),
     ] {

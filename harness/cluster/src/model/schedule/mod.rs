@@ -1,11 +1,15 @@
 //! The faults of one run. Users pin the text form in their tests, so it has to stay readable by later releases.
 
+mod parse;
+
 use std::fmt::{self, Display};
-use std::str::FromStr;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub use self::parse::InvalidSchedule;
+pub(crate) use self::parse::fits_file_name;
 use super::inputs::Inputs;
 use super::kinds::Action;
 
@@ -16,6 +20,8 @@ const WATCH_THREADS: &str = "two processors";
 /// Pins of 0.6.0 can have this item. It describes what every kill does.
 const STOP_AT_AWAITS: &str = "stop at the next await";
 const AT_START: &str = "at the start of chaos";
+const AT_MOST: &str = "at most ";
+const UNTIL_RIVAL: &str = ", until a rival has passed";
 const DURING_PREVIOUS: &str = "during the previous fault";
 
 /// The faults of one run of a [search](crate::Builder::search).
@@ -42,6 +48,23 @@ pub struct Schedule {
     pub(crate) seed: Option<u64>,
     #[serde(default)]
     pub(crate) inputs: Inputs,
+    #[serde(default)]
+    pub(crate) crossing: Option<Crossing>,
+}
+
+/// A moment that the wall clock reaches during a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Crossing {
+    /// Since 1970.
+    pub second: i64,
+    /// The time since the start of the run.
+    pub after: Duration,
+}
+
+impl Crossing {
+    pub fn date(self) -> String {
+        Timestamp::from_second(self.second).expect("it is before 2201").to_string()
+    }
 }
 
 /// What the power losses of a run do to unsynced changes.
@@ -81,6 +104,19 @@ pub(crate) struct Fault {
     pub file: Option<String>,
     /// Zero for a reset, and for a killed pod, because its kubelet decides.
     pub duration: Duration,
+    #[serde(default)]
+    pub ending: Ending,
+}
+
+/// What can end a fault before its duration is over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Ending {
+    #[default]
+    OnTime,
+    /// The end of chaos has done so in the reported run. That can happen to any fault, so this only changes its text.
+    Early,
+    /// A stall ends when another thread has used the same lock.
+    AfterRival,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -132,7 +168,7 @@ pub(crate) enum Call {
 impl Schedule {
     /// Returns the kind of each fault, in order.
     pub fn kinds(&self) -> Vec<super::kinds::Chaos> {
-        self.faults.iter().map(|fault| fault.action.kind()).collect()
+        self.faults.iter().filter_map(|fault| fault.action.kind()).collect()
     }
 
     /// Returns the number of faults.
@@ -151,6 +187,10 @@ impl Schedule {
         items.extend(self.yields_at_locks.then(|| YIELD_AT_LOCKS.to_owned()));
         items.extend(self.watches_threads.then(|| WATCH_THREADS.to_owned()));
         items.extend(self.damage.map(|damage| damage.words().to_owned()));
+        items.extend(
+            self.crossing
+                .map(|it| format!("reach {} after {}", it.date(), duration_text(it.after))),
+        );
         items.extend(self.seed.map(|seed| format!("seed {seed}")));
         items.extend(items.is_empty().then(|| EMPTY.to_owned()));
         items.extend(self.inputs.items());
@@ -159,23 +199,6 @@ impl Schedule {
 
     pub(crate) fn one_line(&self) -> String {
         self.items().join("; ")
-    }
-
-    fn add_item(&mut self, item: &str) -> Option<()> {
-        if let Some(input) = item.strip_prefix("input ") {
-            return self.inputs.add_item(input);
-        }
-        let damage = Damage::ALL.into_iter().find(|damage| damage.words() == item);
-        match (item, item.strip_prefix("seed ")) {
-            (EMPTY | STOP_AT_AWAITS, _) => {}
-            (SPLIT_READS, _) => self.splits_reads = true,
-            (YIELD_AT_LOCKS, _) => self.yields_at_locks = true,
-            (WATCH_THREADS, _) => self.watches_threads = true,
-            _ if damage.is_some() => self.damage = damage,
-            (_, Some(seed)) => self.seed = Some(seed.parse().ok()?),
-            (_, None) => self.faults.push(parse_fault(item)?),
-        }
-        Some(())
     }
 }
 
@@ -188,8 +211,18 @@ impl Display for Schedule {
 impl Fault {
     /// Returns one that counts every call.
     pub fn new(action: Action, victim: String, moment: Moment, duration: Duration) -> Self {
-        let (words, words_are_in) = Default::default();
-        Fault { action, victim, peer: None, moment, words, words_are_in, file: None, duration }
+        let (words, words_are_in, ending) = Default::default();
+        Fault {
+            action,
+            victim,
+            peer: None,
+            moment,
+            words,
+            words_are_in,
+            file: None,
+            duration,
+            ending,
+        }
     }
 
     /// Returns the same fault at another moment, which counts every call.
@@ -237,10 +270,12 @@ impl Fault {
 impl Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}{}", self.action.words(), self.describe_place(), self.describe_words())?;
-        if self.duration.is_zero() {
-            Ok(())
-        } else {
-            write!(f, ", for {}", duration_text(self.duration))
+        let duration = duration_text(self.duration);
+        match self.ending {
+            _ if self.duration.is_zero() => Ok(()),
+            Ending::OnTime => write!(f, ", for {duration}"),
+            Ending::Early => write!(f, ", for {AT_MOST}{duration}"),
+            Ending::AfterRival => write!(f, "{UNTIL_RIVAL}, for {AT_MOST}{duration}"),
         }
     }
 }
@@ -295,154 +330,6 @@ fn duration_text(duration: Duration) -> String {
     match duration.subsec_millis() {
         0 => format!("{}s", duration.as_secs()),
         _ => format!("{}ms", duration.as_millis()),
-    }
-}
-
-/// The error from parsing a [`Schedule`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct InvalidSchedule {
-    item: String,
-}
-
-impl Display for InvalidSchedule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let example = "kill bank after its 3rd write to etcd, for 500ms";
-        write!(
-            f,
-            "invalid schedule item {:?}; expected a line from a search's report, such as {example:?}",
-            self.item
-        )
-    }
-}
-
-impl std::error::Error for InvalidSchedule {}
-
-impl FromStr for Schedule {
-    type Err = InvalidSchedule;
-
-    fn from_str(text: &str) -> Result<Self, InvalidSchedule> {
-        // `include_str!` keeps the byte order mark that some editors write.
-        let items = text.trim_start_matches('\u{feff}').split([';', '\n', '\r']);
-        let items = items.map(|item| Vec::from_iter(item.split_whitespace()).join(" "));
-        let mut items = items.filter(|item| !item.is_empty()).peekable();
-        items.peek().ok_or(InvalidSchedule { item: String::new() })?;
-        let mut schedule = Schedule::default();
-        for item in items {
-            schedule.add_item(&item).ok_or(InvalidSchedule { item })?;
-        }
-        Ok(schedule)
-    }
-}
-
-fn parse_fault(text: &str) -> Option<Fault> {
-    let (text, duration) = text.split_once(", for ").unwrap_or((text, "0s"));
-    let action = Action::ALL.iter().copied().find(|action| text.starts_with(action.words()))?;
-    let tokens = Vec::from_iter(text[action.words().len()..].split(' '));
-    let parse = match action {
-        Action::Stall => parse_point,
-        _ if action.traits().needs_message => parse_message,
-        _ => parse_place,
-    };
-    let (fault, rest) = parse(action, &tokens)?;
-    let fault = Fault { duration: parse_duration(duration)?, ..fault };
-    let Some((keyword, words)) = rest.split_first() else { return Some(fault) };
-    let words_are_in =
-        [WordsIn::Bytes, WordsIn::Sql].into_iter().find(|it| it.keyword() == *keyword)?;
-    let is_word = |word: &&str| word.chars().all(|letter| letter.is_ascii_alphabetic());
-    (!words.is_empty() && words.iter().all(is_word)).then(|| Fault {
-        words: words.iter().map(|word| (*word).to_owned()).collect(),
-        words_are_in,
-        ..fault
-    })
-}
-
-type Tokens<'a> = &'a [&'a str];
-
-fn parse_victim(tokens: Tokens<'_>) -> Option<(String, Tokens<'_>)> {
-    let (victim, rest) =
-        tokens.split_at_checked(if tokens.get(1) == Some(&"on") { 3 } else { 1 })?;
-    Some((victim.join(" "), rest))
-}
-
-/// Reads `the 3rd message from a to b`, and returns what follows.
-fn parse_message(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
-    let ["the", nth, "message", direction, rest @ ..] = tokens else { return None };
-    let (victim, rest) = parse_victim(rest)?;
-    let (call, rest) = match (*direction, rest) {
-        ("from", ["to", peer, rest @ ..]) => (Call::WriteTo((*peer).to_owned()), rest),
-        ("to", ["from", peer, rest @ ..]) => (Call::MessageFrom((*peer).to_owned()), rest),
-        _ => return None,
-    };
-    let moment = Moment::Call(parse_ordinal(nth)?, call);
-    Some((Fault::new(action, victim, moment, Duration::ZERO), rest))
-}
-
-/// Reads `a at its 2nd lock in shop::reserve`. Nothing follows it.
-fn parse_point(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
-    let (victim, rest) = parse_victim(tokens)?;
-    let ["at", "its", nth, point @ ..] = rest else { return None };
-    let is_word =
-        |word: &&str| word.chars().all(|it| it.is_alphanumeric() || "_:./-*()".contains(it));
-    (matches!(point, [_] | [_, "in", _]) && point.iter().all(is_word)).then_some(())?;
-    let moment = Moment::Call(parse_ordinal(nth)?, Call::Point(point.join(" ")));
-    Some((Fault::new(action, victim, moment, Duration::ZERO), &[]))
-}
-
-/// Reads a victim, a peer and a moment, and returns what follows.
-fn parse_place(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)> {
-    let (victim, rest) = parse_victim(tokens)?;
-    let (peer, rest) = match (action.traits().peer_word, rest) {
-        (None, _) => (None, rest),
-        (Some(expected), [word, peer, rest @ ..]) if *word == expected => (Some(*peer), rest),
-        (Some(_), _) => return None,
-    };
-    let (moment, file, rest) = match *rest {
-        ["after", "its", _, "write" | "read", _, _, ..] => (rest[..6].to_vec(), None, &rest[6..]),
-        [timing, "its", nth, "change", "of", file] => {
-            (vec![timing, "its", nth, "file", "change"], Some(file), &[][..])
-        }
-        [_, "its", _, "sync", "of", file] => (rest[..4].to_vec(), Some(file), &[][..]),
-        _ => (rest.to_vec(), None, &[][..]),
-    };
-    let fault = Fault {
-        peer: peer.map(str::to_owned),
-        file: file.map(str::to_owned),
-        ..Fault::new(action, victim, parse_moment(&moment)?, Duration::ZERO)
-    };
-    file.is_none_or(|file| file.chars().all(fits_file_name)).then_some((fault, rest))
-}
-
-/// Returns whether a schedule can have this character in the name of a file. It also appears in a shell's quotes.
-pub(crate) fn fits_file_name(letter: char) -> bool {
-    letter.is_alphanumeric() || "*/._-+=@%~:".contains(letter)
-}
-
-fn parse_moment(words: &[&str]) -> Option<Moment> {
-    let (nth, call) = match *words {
-        ["after", "its", nth, "write", "to", peer] => (nth, Call::WriteTo(peer.to_owned())),
-        ["after", "its", nth, "read", "from", peer] => (nth, Call::ReadFrom(peer.to_owned())),
-        ["after", "its", nth, "sync"] => (nth, Call::Sync),
-        ["during", "its", nth, "sync"] => (nth, Call::DuringSync),
-        ["before", "its", nth, "file", "change"] => (nth, Call::FileChange),
-        ["after", "its", nth, "file", "change"] => (nth, Call::AfterFileChange),
-        ["before", "its", nth, "name", "lookup"] => (nth, Call::Lookup),
-        ["after", time, "of", "chaos"] => return parse_duration(time).map(Moment::Time),
-        _ if words.join(" ") == AT_START => return Some(Moment::Time(Duration::ZERO)),
-        _ => return (words.join(" ") == DURING_PREVIOUS).then_some(Moment::DuringPrevious),
-    };
-    Some(Moment::Call(parse_ordinal(nth)?, call))
-}
-
-fn parse_ordinal(text: &str) -> Option<u32> {
-    let digits = ["st", "nd", "rd", "th"].iter().find_map(|suffix| text.strip_suffix(suffix))?;
-    digits.parse().ok().filter(|nth| *nth > 0)
-}
-
-fn parse_duration(text: &str) -> Option<Duration> {
-    match text.strip_suffix("ms") {
-        Some(millis) => Some(Duration::from_millis(1) * millis.parse().ok()?),
-        None => Some(Duration::from_secs(1) * text.strip_suffix('s')?.parse().ok()?),
     }
 }
 

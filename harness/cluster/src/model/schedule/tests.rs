@@ -58,6 +58,11 @@ fn faults() -> impl Strategy<Value = Fault> {
                 words,
                 file: file.filter(|_| has_file).map(str::to_owned),
                 duration,
+                ending: match () {
+                    () if duration.is_zero() || !is_incoming => Ending::OnTime,
+                    () if action == Action::Stall && is_sql => Ending::AfterRival,
+                    () => Ending::Early,
+                },
             }
         },
     )
@@ -75,11 +80,13 @@ proptest! {
         damage in prop::option::of(select(&Damage::ALL[..])),
         seed: Option<u64>,
         input_seed: Option<u64>,
+        crossing in prop::option::of((1_000_000..7_000_000_000_i64, 0..100_000_u64)),
         shrunk in prop::collection::btree_map("seed|input|a b|é-1", any::<(Vec<bool>, Option<u32>)>(), 0..3),
     ) {
         let shrunk = shrunk.into_iter().map(|(name, (verdicts, checksum))| (name, Shrunk { verdicts, checksum }));
         let inputs = Inputs { seed: input_seed, shrunk: shrunk.collect() };
-        let schedule = Schedule { faults, splits_reads, yields_at_locks, watches_threads, damage, seed, inputs };
+        let crossing = crossing.map(|(second, millis)| Crossing { second, after: Duration::from_millis(millis) });
+        let schedule = Schedule { faults, splits_reads, yields_at_locks, watches_threads, damage, seed, inputs, crossing };
         let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
         for text in [schedule.to_string(), schedule.one_line(), pasted] {
             prop_assert_eq!(text.parse(), Ok(schedule.clone()));
@@ -97,6 +104,9 @@ fn error_names_the_invalid_item() {
         "kill a after its 1st sync, for 5",
         "kill a on",
         "seed x",
+        "reach 2028-01-01 after 1s",
+        "reach 1969-01-01T00:00:00Z after 1s",
+        "kill a after its 1st sync, until a rival has passed, for at most 1s",
         "input seed",
         "input a 8",
         "input a 0/1",

@@ -36,6 +36,8 @@ pub trait Front: Sync {
     fn pin(&self, schedule: &str) -> String;
     /// Takes the progress.
     fn status(&self, status: Status);
+    /// Takes the first line and the schedule of a failed run, before that is shrunk.
+    fn failure(&self, run: usize, message: &str, schedule: &str);
     /// Takes a finding as soon as it is shrunk. Returns whether the search goes on.
     fn finding(&self, report: Report) -> bool;
 }
@@ -108,6 +110,9 @@ pub(crate) fn search(
         run: subject.run,
         pool: Some(pool),
         show_status,
+        on_failure: &|run, schedule, message| {
+            front.failure(run, message.lines().next().unwrap_or_default(), &schedule.one_line());
+        },
         on_finding,
         recovery: Lock::default(),
     };

@@ -20,11 +20,12 @@ use serde::{Deserialize, Serialize};
 use super::pool::Pool;
 use super::process::tail;
 use super::progress::with_progress;
-use super::replay::pin_line;
+use super::replay::{Replay, pin_line};
 use super::stages::{self, Outcome, Task};
 use super::summary::{Finding, Kind};
 use super::trial::{Executor, Run, Status};
 use crate::model::config::Detail;
+use crate::model::schedule::Schedule;
 use crate::runner::settings::{jobs, test_name};
 use crate::runner::terminal::{print_uncaptured, print_warnings};
 use crate::search::shared::origin::Order;
@@ -97,6 +98,8 @@ pub(crate) struct Subject<'a> {
     pub identity: String,
     /// Whether the test's code before the search has read something [random](harness_sim::chance).
     pub depends_on_chance: bool,
+    /// With it, a failure is printed before it is shrunk.
+    pub replay: Option<&'a Replay>,
 }
 
 pub(super) fn search(task: &Task, subject: &Subject<'_>) -> Outcome {
@@ -105,14 +108,14 @@ pub(super) fn search(task: &Task, subject: &Subject<'_>) -> Outcome {
         Mode::Worker { directory } => {
             Ok(work(&directory, &subject.identity, || search_in_forks(&directory, task, subject)))
         }
-        Mode::Debugged => Ok(search_on_threads(task, subject.run)),
+        Mode::Debugged => Ok(search_on_threads(task, subject)),
         Mode::Unnamed => Err("it is not on the thread of a `#[test]`".to_owned()),
     };
     let outcome = response.unwrap_or_else(|reason| {
         let test = test_name().map_or_default(|name| format!(" in {name}"));
         let warning = format!("the search{test} uses threads, so its runs share statics: {reason}");
         print_warnings(&[warning]);
-        search_on_threads(task, subject.run)
+        search_on_threads(task, subject)
     });
     FINISHED.with_borrow_mut(|all| all.push(Outcome { output: String::new(), ..outcome.clone() }));
     outcome
@@ -138,15 +141,28 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
     };
     let pool = Some(Lock::new(Pool::new(directory, task.warm_starts, jobs())));
     let on_finding = &|finding: &Finding| announce(task, finding, show);
-    let executor =
-        Executor { run: subject.run, pool, show_status, on_finding, recovery: Lock::default() };
+    let replay = subject.replay;
+    let on_failure = &|run, schedule: &Schedule, message: &str| {
+        show(first_words(replay, run, schedule, message))
+    };
+    let executor = Executor {
+        run: subject.run,
+        pool,
+        show_status,
+        on_failure,
+        on_finding,
+        recovery: Lock::default(),
+    };
     stages::search(task, &executor)
 }
 
-fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
-    let status = Lock::new(String::new());
+fn search_on_threads(task: &Task, subject: &Subject<'_>) -> Outcome {
+    let (status, replay) = (Lock::new(String::new()), subject.replay);
     let executor = Executor {
-        run,
+        run: subject.run,
+        on_failure: &|run, schedule, message| {
+            first_words(replay, run, schedule, message).lines().for_each(print_uncaptured)
+        },
         pool: None,
         show_status: &|new| *status.lock() = new.text,
         on_finding: &|finding| announce(task, finding, |text| print_uncaptured(text.trim_end())),
@@ -155,9 +171,22 @@ fn search_on_threads(task: &Task, run: &Run<'_>) -> Outcome {
     with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
 }
 
+/// Returns the lines that a user gets while the search shrinks a failure.
+fn first_words(replay: Option<&Replay>, run: usize, schedule: &Schedule, message: &str) -> String {
+    let (name, message) =
+        (test_name().unwrap_or("search".to_owned()), message.lines().next().unwrap_or_default());
+    replay.map_or_default(|replay| {
+        format!(
+            "{name}: run {run} fails: {message}\n  shrinking it; until then: {}\n",
+            replay.command(schedule)
+        )
+    })
+}
+
 /// Shows a finding of a search that goes on, and returns whether it does.
 fn announce(task: &Task, finding: &Finding, show: impl Fn(String)) -> bool {
-    if let (true, Kind::Found { run } | Kind::NotShrunk { run }) = (task.keeps_going, finding.kind)
+    if let (true, Kind::Found { run } | Kind::NotShrunk { run, .. }) =
+        (task.keeps_going, finding.kind)
     {
         let (name, pin) = (test_name().unwrap_or("search".to_owned()), pin_line(&finding.schedule));
         let message = finding.message.lines().next().unwrap_or_default();

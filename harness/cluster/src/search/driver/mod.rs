@@ -4,18 +4,19 @@
 //! |---|---|
 //! | `plan` | turns recorded points into schedules, most promising first |
 //! | `stages`, `shrink` | the search itself, and the schedule that it reports |
-//! | `shares`, `budget` | the runs of each stage; those that are left, and those of one shard |
-//! | `summary`, `progress`, `replay` | what it prints |
+//! | `shares`, `part` | the runs of each stage, and those of one shard |
+//! | `summary`, `coverage`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
 //! | `controls` | the runs that confirm or excuse the failure of a suite |
 //! | `command` | the same search for `anatomy search` |
 //! | `pool`, `process` | those processes, and which of them start from a snapshot |
 
-mod budget;
 #[cfg(feature = "images")]
 pub(crate) mod command;
 mod controls;
+mod coverage;
 pub(crate) mod isolation;
+mod part;
 mod plan;
 mod pool;
 mod process;

@@ -303,12 +303,11 @@ impl Job {
 
 impl Origin {
     fn start(stem: &Path, run: &Run<'_>, baseline: &Order) -> io::Result<Self> {
-        let (stream, _other) = UnixStream::pair()?;
+        let (stream, other) = UnixStream::pair()?;
         let name = format!("origin-{}", stem.file_name().unwrap_or_default().display());
         let list = stem.with_file_name(format!("{name}-files"));
         let process = Process::start(&stem.with_file_name(name), false, || {
-            #[cfg(feature = "programs")]
-            origin::become_origin(_other, list.clone());
+            origin::become_origin(other, list.clone());
             run(baseline)
         })?;
         Ok(Origin { process, stream, orders: 0, _files: TemporaryFiles(list) })

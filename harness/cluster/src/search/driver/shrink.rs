@@ -2,6 +2,7 @@
 //!
 //! Schedules have at most a few faults, so this needs no delta debugging. proptest chooses the simpler inputs.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use super::stages::Task;
@@ -10,7 +11,7 @@ use crate::model::config::Detail;
 use crate::model::inputs::Shrunk;
 use crate::model::kinds::Action;
 use crate::model::observed::{Drawn, Observed};
-use crate::model::schedule::{Damage, Fault, Moment, Schedule};
+use crate::model::schedule::{Damage, Ending, Fault, Moment, Schedule};
 use crate::search::shared::durations::whole_millis;
 use crate::search::shared::pins::Anchor;
 use crate::search::shared::trace::Start;
@@ -27,15 +28,21 @@ const ANCHORED_SHIFT_MAX: u32 = 2;
 /// The same if all calls count.
 const SHIFT_MAX: u32 = 6;
 
-/// `is_wanted` says whether a run fails in the way that is being shrunk.
+/// The most runs for one failure, with real programs and without. Real time must not decide what a search reports.
+const RUNS_MAX: [usize; 2] = [250, 2500];
+/// A run counts once more for each time that it makes this many calls.
+const CALLS_PER_RUN: usize = 3000;
+
+/// `is_wanted` says whether a run fails in the way that is being shrunk. Also returns whether the runs were enough.
 pub(super) fn shrink(
     executor: &Executor<'_>,
     task: &Task,
     mut best: Failing,
     is_wanted: &(dyn Fn(&Trial) -> bool + Sync),
     deadline: Deadline,
-) -> Failing {
-    let shrinker = Shrinker { executor, task, is_wanted, deadline };
+) -> (Failing, bool) {
+    let runs_left = Cell::new(RUNS_MAX[usize::from(!best.trial.trace.boots_programs())]);
+    let shrinker = Shrinker { executor, task, is_wanted, deadline, runs_left };
     best.drop_unused_faults();
     let names = Vec::from_iter(best.trial.trace.observed.inputs.iter().map(|it| it.name.clone()));
     if !names.is_empty() {
@@ -57,7 +64,7 @@ pub(super) fn shrink(
             best.schedule.inputs.shrunk.insert(name, own);
         }
     }
-    best
+    (best, shrinker.runs_left.get() > 0)
 }
 
 struct Shrinker<'a> {
@@ -65,6 +72,7 @@ struct Shrinker<'a> {
     task: &'a Task,
     is_wanted: &'a (dyn Fn(&Trial) -> bool + Sync),
     deadline: Deadline,
+    runs_left: Cell<usize>,
 }
 
 impl Shrinker<'_> {
@@ -72,8 +80,12 @@ impl Shrinker<'_> {
     fn first_failure(&self, candidates: &[Schedule]) -> Result<Failing, Vec<Trial>> {
         let is_wanted = self.is_wanted;
         let is_last = |trial: &Trial| trial.trace.observed.lacks_input || is_wanted(trial);
+        let left = self.runs_left.get();
+        let candidates = &candidates[..candidates.len().min(left)];
         let mut trials =
             self.executor.run_until(candidates, Detail::RESULT, &is_last, self.deadline, &|_| ());
+        let cost = trials.iter().map(|trial| 1 + trial.trace.work / CALLS_PER_RUN).sum();
+        self.runs_left.set(left.saturating_sub(cost));
         match trials.pop_if(|trial| !trial.trace.observed.lacks_input && is_wanted(trial)) {
             Some(trial) => Ok(Failing { schedule: candidates[trials.len()].clone(), trial }),
             None => Err(trials),
@@ -157,6 +169,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     all.push(Schedule { splits_reads: false, ..schedule.clone() });
     all.push(Schedule { yields_at_locks: false, ..schedule.clone() });
     all.push(Schedule { watches_threads: false, ..schedule.clone() });
+    all.push(Schedule { crossing: None, ..schedule.clone() });
     all.push(Schedule { damage: None, ..schedule.clone() });
     if matches!(schedule.damage, Some(Damage::Torn | Damage::Zeros)) {
         all.push(Schedule { damage: Some(Damage::Data), ..schedule.clone() });
@@ -175,9 +188,15 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
             earlier.faults[index] = schedule.faults[index].moved_to(moment.clone());
             all.push(earlier);
         }
-        for duration in task.durations.shorter_than(&schedule.faults[index]) {
+        let fault = &schedule.faults[index];
+        // A pin that has the time which its rival has taken needs no breakpoints elsewhere.
+        let lasted = trial.trace.starts.get(index).and_then(|start| start.as_ref()?.lasted);
+        let lasted = lasted
+            .map(whole_millis)
+            .filter(|it| fault.ending == Ending::AfterRival && !it.is_zero());
+        for duration in lasted.into_iter().chain(task.durations.shorter_than(fault)) {
             let mut shorter = schedule.clone();
-            shorter.faults[index].duration = duration;
+            shorter.faults[index] = Fault { duration, ending: Ending::OnTime, ..fault.clone() };
             all.push(shorter);
         }
     }

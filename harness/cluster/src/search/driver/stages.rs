@@ -1,32 +1,33 @@
-//! The search: a baseline, other inputs, variations without faults, one to three planned faults, and random schedules.
+//! The search: a baseline, the first inputs and variations, and then `rounds` of planned runs.
 //!
-//! Each stage is planned completely before it runs, so the result does not depend on the number of cores.
+//! Each round is planned completely before it runs, so the result does not depend on the number of cores.
 
+mod failures;
+mod rounds;
 mod stalls;
 
-use std::collections::BTreeSet;
-use std::ops::ControlFlow::{self, Break, Continue};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow::{self, Continue};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, Split, share};
-use super::plan::inputs::{self, Baseline};
-use super::plan::singles::Singles;
-use super::plan::{Passed, Plan, combinations, random, timeouts};
+use super::part::Part;
+use super::plan::{Passed, Terms, inputs, random};
 use super::shares::{
-    EARLY_COLD_VARIATIONS, ONLY_VARIATIONS, RUNS_PER_BASELINE, Stage, TINY_BUDGET,
+    COLD_INPUTS, FIRST_INPUTS, FIRST_VARIATIONS, ONLY_VARIATIONS, RUNS_PER_COLD_INPUT, TINY_BUDGET,
+    share,
 };
-use super::shrink::{Failing, shrink};
-use super::summary::{Coverage, Finding, Kind, Search};
+use super::shrink::Failing;
+use super::summary::{Finding, Kind, Search};
 use super::trial::{Deadline, Executor, Fingerprint, Status, Symptom, Trial, Verdict};
 use crate::model::config::{Config, Detail};
 use crate::model::observed::never_met;
-use crate::model::outcome::{inconclusive, not_deterministic};
+use crate::model::outcome::inconclusive;
+use crate::model::place::Place;
 use crate::model::schedule::Schedule;
 use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
-use crate::search::shared::stalls::Rivals;
 use crate::search::shared::trace::Trace;
 
 const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
@@ -46,6 +47,7 @@ pub(super) struct Task {
     pub shard: Option<Shard>,
     pub warm_starts: WarmStarts,
     pub durations: Durations,
+    pub varies_dates: bool,
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,
 }
@@ -62,6 +64,7 @@ impl Task {
             shard: None,
             warm_starts: warm_starts(),
             durations: Durations::of(config),
+            varies_dates: config.start_date.is_none(),
             keeps_going: config.keeps_going,
             real_time_limit: config.real_time_limit,
         }
@@ -87,9 +90,13 @@ struct Searcher<'a> {
     executor: &'a Executor<'a>,
     task: &'a Task,
     outcome: Outcome,
-    budget: Budget,
-    /// The checksums of the inputs of each run so far.
-    inputs: BTreeSet<Vec<u32>>,
+    part: Part,
+    /// The number of runs that it may still make.
+    left: usize,
+    /// The checksums of the inputs of each run so far, without faults and with them.
+    inputs: [BTreeSet<Vec<u32>>; 2],
+    /// See [`Places::set`](super::coverage::Places::set).
+    gaps: BTreeMap<Place, Option<u32>>,
     deadline: Deadline,
     /// The symptom of each failure so far, and the kinds of its minimal schedule.
     known: Vec<(Symptom, BTreeSet<String>)>,
@@ -117,8 +124,10 @@ fn search_before(deadline: Deadline, task: &Task, executor: &Executor<'_>) -> Ou
         executor,
         task,
         outcome: Outcome::default(),
-        budget: Budget::new(task.budget - 1, task.shard),
-        inputs: BTreeSet::new(),
+        part: Part::of(task.shard),
+        left: Part::of(task.shard).runs(task.budget - 1),
+        inputs: Default::default(),
+        gaps: BTreeMap::new(),
         deadline,
         known: Vec::new(),
         has_injected: false,
@@ -170,16 +179,20 @@ impl Searcher<'_> {
             self.check_repeats(base, &first, &again)?;
             self.executor.set_baseline(base, &again);
         }
+        let is_cold = first.trace.beginning.is_some_and(|it| it.has_programs && it.has_inputs);
+        let most = if is_cold { usize::MAX } else { FIRST_INPUTS };
+        let drawn = if has_inputs { self.share_without_faults(COLD_INPUTS).min(most) } else { 0 };
         let baselines = match has_inputs {
-            true => self.choose_inputs(&first)?,
-            false => vec![Baseline { schedule: base.clone(), trace: first.trace.clone() }],
+            true => self.choose_inputs(&first, drawn, is_cold)?,
+            false => vec![Passed::baseline(base.clone(), first.trace.clone())],
         };
         let needs_faults =
             !has_inputs || baselines.iter().any(|it| !it.trace.allowances.is_empty());
-        self.vary(baselines)?;
+        self.vary(baselines, (has_inputs && !is_cold).then_some(1 + drawn))?;
         if has_inputs {
             // Only a test without any fault point has runs left.
-            self.run_inputs(self.budget.left(), Split::InTurns)?;
+            let part = self.part;
+            self.run_inputs((0..self.left).map(|nth| 1 + drawn + part.position(nth)))?;
         }
         if !self.outcome.findings.is_empty() {
             return Continue(());
@@ -209,41 +222,44 @@ impl Searcher<'_> {
         self.report(Kind::Unusable, base, failure, &first)
     }
 
-    /// Tries other inputs, and returns the runs that should get faults.
-    fn choose_inputs(&mut self, first: &Trial) -> ControlFlow<(), Vec<Baseline>> {
+    /// Tries other inputs, which all shards share, and returns the runs that should get faults.
+    fn choose_inputs(
+        &mut self,
+        first: &Trial,
+        count: usize,
+        is_cold: bool,
+    ) -> ControlFlow<(), Vec<Passed>> {
         let schedule = inputs::with_seed(&self.task.baseline, self.task.seed);
-        let first =
-            first.failure().is_none().then(|| Baseline { schedule, trace: first.trace.clone() });
-        let mut runs = Vec::from_iter(first);
-        runs.extend(
-            self.run_inputs(self.share_without_faults(Stage::Inputs.percent()), Split::Repeated)?,
+        let mut runs = Vec::from_iter(
+            first.failure().is_none().then(|| Passed::baseline(schedule, first.trace.clone())),
         );
+        runs.extend(self.run_inputs(1..=count)?);
         if runs.iter().any(|run| run.trace.has_points()) {
             runs.retain(|run| run.trace.has_points());
         }
-        Continue(inputs::most_different(runs, (self.budget.left() / RUNS_PER_BASELINE).max(1)))
+        let count = if is_cold { (self.left / RUNS_PER_COLD_INPUT).max(1) } else { runs.len() };
+        Continue(inputs::most_different(runs, count))
     }
 
-    fn run_inputs(&mut self, count: usize, split: Split) -> ControlFlow<(), Vec<Baseline>> {
-        let Task { baseline, seed, budget, .. } = self.task;
-        let seeds = (budget - self.budget.left()..).map(|offset| seed.wrapping_add(offset as u64));
-        let mut schedules =
-            Vec::from_iter(seeds.take(count).map(|seed| inputs::with_seed(baseline, seed)));
-        self.budget.spend(&mut schedules, split);
+    /// Their seeds have these distances from the first one.
+    fn run_inputs(&mut self, offsets: impl Iterator<Item = usize>) -> ControlFlow<(), Vec<Passed>> {
+        let Task { baseline, seed, .. } = self.task;
+        let schedules = Vec::from_iter(
+            offsets.map(|it| inputs::with_seed(baseline, seed.wrapping_add(it as u64))),
+        );
         let traces = self.run(&schedules, Detail::POINTS)?;
         let runs = schedules.into_iter().zip(traces);
         Continue(
-            runs.filter_map(|(schedule, trace)| Some(Baseline { schedule, trace: trace? }))
-                .collect(),
+            runs.filter_map(|(schedule, trace)| Some(Passed::baseline(schedule, trace?))).collect(),
         )
     }
 
     fn share_without_faults(&self, percent: usize) -> usize {
-        if self.task.budget < TINY_BUDGET { 0 } else { self.budget.share(percent) }
+        if self.task.budget < TINY_BUDGET { 0 } else { share(self.left, percent) }
     }
 
-    /// Gives each baseline an equal part of the budget.
-    fn vary(&mut self, baselines: Vec<Baseline>) -> ControlFlow<()> {
+    /// Without a [`next_input`](Terms::next_input), each baseline gets an equal part of the runs.
+    fn vary(&mut self, baselines: Vec<Passed>, next_input: Option<usize>) -> ControlFlow<()> {
         let Some(first) = baselines.first() else { return Continue(()) };
         let summary = &mut self.outcome.summary;
         summary.baseline = first.trace.counts;
@@ -256,25 +272,23 @@ impl Searcher<'_> {
             statements.map(|(sql, _)| sql).filter(|sql| !is_reached(*sql)).cloned().collect();
 
         let has_points = first.trace.has_points();
-        let share = if has_points { Stage::Variations.percent() } else { ONLY_VARIATIONS };
-        let count = self.share_without_faults(share);
-        let mut variations = random::variations(&first.schedule, self.task.seed, count);
-        self.budget.spend(&mut variations, Split::InTurns);
-        let is_slow = has_points && first.trace.beginning.is_some();
-        let (early, late) = variations.split_at(match is_slow {
-            true => variations.len().min(EARLY_COLD_VARIATIONS),
-            false => variations.len(),
-        });
-        self.outcome.summary.variations = self.run(early, Detail::RESULT)?.len();
-        if has_points {
-            let mut rest = self.budget.split_off(1);
-            for (index, baseline) in baselines.iter().enumerate() {
-                self.budget = rest.split_off(baselines.len() - index);
-                self.outcome.summary.baselines += usize::from(!self.outcome.summary.is_out_of_time);
-                self.inject(baseline)?;
-            }
+        let variations = match has_points {
+            true => self.share_without_faults(FIRST_VARIATIONS).min(FIRST_VARIATIONS),
+            false => self.share_without_faults(ONLY_VARIATIONS),
+        };
+        let (&Task { seed, durations, varies_dates, .. }, part) = (self.task, self.part);
+        let vary = |nth| random::variation(&first.schedule, seed, part.position(nth));
+        self.outcome.summary.variations =
+            self.run(&Vec::from_iter((0..variations).map(vary)), Detail::RESULT)?.len();
+        let terms = Terms { durations, part, seed, next_input, variations, varies_dates };
+        if has_points && next_input.is_some() {
+            return self.inject(baselines, terms, self.left);
         }
-        self.outcome.summary.variations += self.run(late, Detail::RESULT)?.len();
+        let count = if has_points { baselines.len() } else { 0 };
+        for (index, baseline) in baselines.into_iter().take(count).enumerate() {
+            let terms = Terms { varies_dates: varies_dates && index == 0, ..terms };
+            self.inject(vec![baseline], terms, self.left.div_ceil(count - index))?;
+        }
         Continue(())
     }
 
@@ -288,123 +302,13 @@ impl Searcher<'_> {
         }
     }
 
-    fn inject(&mut self, Baseline { schedule: base, trace }: &Baseline) -> ControlFlow<()> {
-        if trace.points.is_empty() {
-            return self.stall(base, trace, self.budget.left());
-        }
-        self.warm_up(base, trace);
-        let durations = self.task.durations;
-        let mut unplanned = Singles::new(base, trace, durations);
-        self.outcome.summary.singles.candidates += trace.counts.faults;
-        // These are planned before any of them runs, so that all shards agree on them.
-        let mut spare = self.budget.left();
-        let mut messages = unplanned.first_messages(spare * Stage::FirstMessages.percent() / 100);
-        spare -= messages.schedules.len();
-        let has_threads = trace.stalls.rivals == Rivals::Threads;
-        let for_stalls = if has_threads { spare * Stage::Stalls.percent() / 100 } else { 0 };
-        spare -= for_stalls;
-        let mut first = unplanned.first(share(spare, Stage::Singles.percent()));
-        spare -= first.schedules.len();
-        let mut later = unplanned.later_messages(share(spare, Stage::LaterMessages.percent()));
-        spare -= later.schedules.len();
-
-        let mut at_messages = Vec::new();
-        let mut singles = Vec::new();
-        let mut pairs = Vec::new();
-        for stage in Stage::all() {
-            let limit = self.budget.share(stage.percent());
-            match stage {
-                // They are shared by all baselines, and have run.
-                Stage::Inputs | Stage::Variations => {}
-                Stage::LeadingSingles => {
-                    let leading = first.take(share(first.schedules.len(), stage.percent()));
-                    singles = self.run_singles(leading, Split::InTurns)?;
-                }
-                Stage::FirstMessages => at_messages = self.run_all(&mut messages)?,
-                Stage::Stalls => {
-                    self.stall(base, trace, for_stalls)?;
-                    self.warm_up(base, trace);
-                }
-                Stage::MessageTimeouts => {
-                    self.vary_durations(&at_messages, share(spare, stage.percent()))?;
-                }
-                Stage::Singles => singles.extend(self.run_all(&mut first)?),
-                Stage::LaterMessages => _ = self.run_all(&mut later)?,
-                Stage::SingleTimeouts => self.vary_durations(&singles, limit)?,
-                Stage::Pairs => {
-                    let plan = combinations::pairs(trace, &singles, durations, limit);
-                    let (passed, coverage) = self.run_plan(plan, Split::OwnPart, Detail::POINTS)?;
-                    self.outcome.summary.pairs += coverage;
-                    pairs = passed;
-                }
-                Stage::Triples => {
-                    let plan = combinations::triples(trace, &singles, &pairs, durations, limit);
-                    let (_, coverage) = self.run_plan(plan, Split::OwnExtra, Detail::RESULT)?;
-                    self.outcome.summary.triples += coverage;
-                }
-                Stage::FurtherSingles => {
-                    let plan = unplanned.further(limit);
-                    self.outcome.summary.singles.tried += self.run_in_turns(plan.schedules)?;
-                }
-                Stage::Random => {
-                    let seeds =
-                        (1..=limit as u64).map(|offset| self.task.seed.wrapping_add(offset));
-                    let draw = |seed| random::schedule(base, trace, durations, seed);
-                    self.outcome.summary.random += self.run_in_turns(seeds.map(draw).collect())?;
-                }
-            }
-        }
-        Continue(())
-    }
-
-    /// Runs what is left of a plan that all shards share.
-    fn run_all(&mut self, plan: &mut Plan) -> ControlFlow<(), Vec<Passed>> {
-        self.run_singles(plan.take(plan.schedules.len()), Split::InTurns)
-    }
-
-    /// Returns the number of runs.
-    fn run_in_turns(&mut self, mut schedules: Vec<Schedule>) -> ControlFlow<(), usize> {
-        self.budget.spend(&mut schedules, Split::InTurns);
-        self.run(&schedules, Detail::RESULT).map_continue(|traces| traces.len())
-    }
-
-    fn run_singles(&mut self, plan: Plan, split: Split) -> ControlFlow<(), Vec<Passed>> {
-        let (passed, coverage) = self.run_plan(plan, split, Detail::POINTS)?;
-        self.outcome.summary.singles.tried += coverage.tried;
-        Continue(passed)
-    }
-
-    fn vary_durations(&mut self, singles: &[Passed], limit: usize) -> ControlFlow<()> {
-        let limit = self.budget.limit_of_own(limit);
-        let plan = timeouts::between(singles, self.task.durations, limit);
-        self.outcome.summary.singles.candidates += plan.candidates;
-        self.run_singles(plan, Split::OwnAll).map_continue(drop)
-    }
-
-    fn run_plan(
-        &mut self,
-        plan: Plan,
-        split: Split,
-        detail: Detail,
-    ) -> ControlFlow<(), (Vec<Passed>, Coverage)> {
-        let mut planned = Vec::from_iter(plan.schedules.into_iter().zip(plan.origins));
-        self.budget.spend(&mut planned, split);
-        let (schedules, origins): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
-        let traces = self.run(&schedules, detail)?;
-        let coverage = Coverage { tried: traces.len(), candidates: plan.candidates };
-        let runs = schedules.into_iter().zip(origins).zip(traces);
-        let passed = runs.filter_map(|((schedule, origin), trace)| {
-            Some(Passed { schedule, origin, trace: trace? })
-        });
-        Continue((passed.collect(), coverage))
-    }
-
     /// Returns the trace of each run, or `None` if it has not passed. The list is short if time is up.
     fn run(
         &mut self,
         schedules: &[Schedule],
         detail: Detail,
     ) -> ControlFlow<(), Vec<Option<Trace>>> {
+        self.left -= schedules.len();
         let mut traces = Vec::new();
         while traces.len() < schedules.len() && !self.outcome.summary.is_out_of_time {
             let rest = &schedules[traces.len()..];
@@ -433,72 +337,6 @@ impl Searcher<'_> {
         (self.executor.show_status)(Status { runs: run - 1, text });
     }
 
-    fn is_new_failure(&self, trial: &Trial) -> bool {
-        let Some(symptom) = trial.symptom() else { return false };
-        // Further faults in the same run do not make it another failure.
-        let kinds = trial.trace.kinds();
-        !self.known.iter().any(|known| known.0 == symptom && known.1.is_subset(&kinds))
-    }
-
-    /// Shrinks a failure, and reports it from one more run.
-    fn investigate(&mut self, failing: Failing) -> ControlFlow<()> {
-        let Searcher { executor, task, .. } = *self;
-        let run = self.outcome.summary.runs;
-        let text = format!("shrinking the failure of run {run} ({})", failing.schedule.one_line());
-        (executor.show_status)(Status { runs: run, text });
-        let symptom = failing.trial.symptom();
-        // With `keep_going`, a failure must not shrink into one that is already known.
-        let is_wanted = |trial: &Trial| match task.keeps_going {
-            true => trial.symptom() == symptom,
-            false => trial.symptom().is_some(),
-        };
-        let minimal = shrink(executor, task, failing, &is_wanted, self.deadline);
-        let kind =
-            if self.deadline.has_passed() { Kind::NotShrunk { run } } else { Kind::Found { run } };
-        let mut schedule = minimal.to_pin(executor, task);
-        let mut again = executor.run_one(&schedule, Detail::REPORT);
-        if !is_wanted(&again) && schedule != minimal.schedule {
-            schedule = minimal.schedule;
-            again = executor.run_one(&schedule, Detail::REPORT);
-        }
-        self.check_repeats(&schedule, &minimal.trial, &again)?;
-        self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
-        let end = self.report(kind, &schedule, again.failure().map(str::to_owned), &again);
-        let finding = self.outcome.findings.last().filter(|_| end.is_break());
-        if finding.is_none_or(executor.on_finding) { Continue(()) } else { end }
-    }
-
-    fn check_repeats(
-        &mut self,
-        schedule: &Schedule,
-        first: &Trial,
-        again: &Trial,
-    ) -> ControlFlow<()> {
-        let shares_memory = self.executor.shares_memory();
-        let failure =
-            first.difference(again).map(|difference| not_deterministic(&difference, shares_memory));
-        self.report(Kind::Unusable, schedule, failure, first)
-    }
-
-    /// Ends the search if there is a failure. `trial` supplies its timeline.
-    fn report(
-        &mut self,
-        kind: Kind,
-        schedule: &Schedule,
-        failure: Option<String>,
-        trial: &Trial,
-    ) -> ControlFlow<()> {
-        let Some(message) = failure else { return Continue(()) };
-        self.outcome.output += &trial.output;
-        self.outcome.findings.push(Finding {
-            kind,
-            schedule: schedule.clone(),
-            message,
-            timeline: trial.timeline.clone(),
-        });
-        Break(())
-    }
-
     fn count(&mut self, schedule: &Schedule, trial: &Trial) {
         let gap = match &trial.verdict {
             Verdict::Inconclusive(gap) => Some(gap.clone()),
@@ -514,8 +352,10 @@ impl Searcher<'_> {
         summary.warm_runs += usize::from(trial.is_warm);
         summary.tally.add(&trial.trace.observed);
         let inputs = Vec::from_iter(trial.trace.observed.inputs.iter().map(|input| input.checksum));
-        if !inputs.is_empty() && schedule.faults.is_empty() {
-            summary.inputs += usize::from(self.inputs.insert(inputs));
+        if !inputs.is_empty() {
+            self.inputs[usize::from(!schedule.faults.is_empty())].insert(inputs.clone());
+            self.inputs[0].insert(inputs);
+            [summary.inputs, summary.baselines] = self.inputs.each_ref().map(BTreeSet::len);
         }
         for allowance in trial.trace.starts.iter().flatten().flat_map(|start| &start.allowances) {
             summary.untried.remove(allowance);

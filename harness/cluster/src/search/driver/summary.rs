@@ -6,6 +6,7 @@ use std::ops::AddAssign;
 
 use serde::{Deserialize, Serialize};
 
+use super::coverage::Places;
 use crate::model::observed::Tally;
 use crate::model::outcome::Failure;
 use crate::model::schedule::Schedule;
@@ -15,7 +16,7 @@ use crate::search::shared::trace::{Allowance, Counts};
 const STATEMENTS_SHOWN: usize = 20;
 
 /// A [search](crate::Builder::search) that found no failure. `Display` says what it tried and what it did not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[serde(default)]
 pub struct Search {
@@ -29,7 +30,11 @@ pub struct Search {
     pub(super) baselines: usize,
     /// The first of them.
     pub(super) baseline: Counts,
+    pub(super) places: Places,
     pub(super) variations: usize,
+    pub(super) dates: usize,
+    /// The crossings after which the test also fails on ordinary days.
+    pub(super) expired: BTreeSet<String>,
     pub(super) singles: Coverage,
     pub(super) pairs: Coverage,
     pub(super) triples: Coverage,
@@ -72,6 +77,13 @@ impl Display for Coverage {
     }
 }
 
+/// Shows the summary, which is what a test that has expected a failure should print.
+impl std::fmt::Debug for Search {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
 impl Display for Search {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_pinned {
@@ -94,6 +106,7 @@ impl Search {
             let Search { inputs, baselines, .. } = self;
             text += &format!("\n  different inputs: {inputs}; also with faults: {baselines}");
         }
+        text += &self.places.describe();
         let has_only_stalls = singles.candidates == 0 && self.stalls.candidates > 0;
         if !has_only_stalls {
             text += &format!(
@@ -103,22 +116,15 @@ impl Search {
         }
         text +=
             &format!("\n  without faults, but with split reads and in other orders: {variations}");
+        if self.dates > 0 {
+            text += &format!("; across midnight and other dates: {}", self.dates);
+        }
         if !self.stall_kinds.is_empty() {
             let describe = |(victim, kinds): (_, &BTreeSet<String>)| {
                 format!("{victim} at {}", Vec::from_iter(kinds.iter().cloned()).join(", "))
             };
             let kinds = Vec::from_iter(self.stall_kinds.iter().map(describe)).join("; ");
             text += &format!("\n  stalled threads: {} ({kinds})", self.stalls);
-        }
-        let untried: usize = [singles, pairs, triples, &self.stalls]
-            .iter()
-            .map(|stage| stage.candidates - stage.tried)
-            .sum();
-        if untried > 0 {
-            let here = if self.shard.is_some() { " in this shard" } else { "" };
-            text += &format!(
-                "\n  not tried{here}: {untried}; raise `budget` or ANATOMY_SCHEDULES for more"
-            );
         }
         if let Some(obstacle) = &self.obstacle {
             text += &format!("\n  no warm starts, because {obstacle}");
@@ -148,6 +154,11 @@ impl Search {
         if let more @ 1.. = self.unreached.len().saturating_sub(STATEMENTS_SHOWN) {
             lines.push(format!("left out: DatabaseError for {more} more statements"));
         }
+        if let Some(first) = self.expired.first() {
+            lines.push(format!(
+                "left out: the dates from {first} on, because the test then also fails at noon"
+            ));
+        }
         if self.baseline.async_changes > 0 {
             lines.push(format!(
                 "left out: crashes and pauses before file changes in async code ({} in the baseline), which stops \
@@ -173,13 +184,21 @@ pub(super) enum Kind {
     Found {
         run: usize,
     },
-    /// Like `Found`, but time ran out before the schedule was known to be minimal.
+    /// Like `Found`, but the schedule is not known to be minimal.
     NotShrunk {
         run: usize,
+        by: Limit,
     },
     Pinned,
     /// The search cannot say anything about this test.
     Unusable,
+}
+
+/// What has ended a shrinking.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Limit {
+    Time,
+    Runs,
 }
 
 impl Finding {
@@ -200,9 +219,15 @@ impl Finding {
             }
             Kind::Pinned => sections.push(format!("schedule:\n  {items}\n")),
             Kind::Unusable => {}
-            Kind::NotShrunk { run } => sections.push(format!(
-                "schedule (found in run {run}; `real_time_limit` stopped the shrinking):\n  {items}\n"
-            )),
+            Kind::NotShrunk { run, by } => {
+                let limit = match by {
+                    Limit::Time => "`real_time_limit`",
+                    Limit::Runs => "its limit of runs",
+                };
+                sections.push(format!(
+                    "schedule (found in run {run}; {limit} stopped the shrinking):\n  {items}\n"
+                ));
+            }
             Kind::Found { run } => {
                 let (count, note) = match schedule.fault_count() {
                     0 => ("no faults".to_owned(), ""),
@@ -237,7 +262,7 @@ impl Finding {
 #[test]
 fn schedule_is_not_called_minimal_if_time_ran_out() {
     let finding = Finding {
-        kind: Kind::NotShrunk { run: 7 },
+        kind: Kind::NotShrunk { run: 7, by: Limit::Time },
         schedule: "kill a at the start of chaos, for 1s".parse().unwrap(),
         message: "lost".to_owned(),
         timeline: String::new(),

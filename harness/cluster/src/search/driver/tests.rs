@@ -30,6 +30,8 @@ fn run(schedule: &Schedule, calls: u32, has_input: bool) -> Trial {
         moment: Moment::Call(nth, call.clone()),
         actions: vec![Action::Kill, Action::Pause, Action::Isolate, Action::Hold],
         peers: Vec::new(),
+        operations: Vec::new(),
+        spots: Vec::new(),
         damages: Vec::new(),
         at: Duration::from_millis(nth.into()),
         rank: {
@@ -39,6 +41,7 @@ fn run(schedule: &Schedule, calls: u32, has_input: bool) -> Trial {
     });
     let start = Start {
         at: Duration::ZERO,
+        lasted: None,
         allowances: Vec::new(),
         has_effect: true,
         anchor: None,
@@ -56,8 +59,8 @@ fn run(schedule: &Schedule, calls: u32, has_input: bool) -> Trial {
     Trial { trace, ..Trial::default() }
 }
 
-/// Returns the planned single faults that a search has tried, and the number of its runs.
-fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<String>, usize) {
+/// Returns the schedules with faults that a search has tried, and the number of its runs.
+fn tried(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<String>, usize) {
     let task = Task {
         pinned: None,
         baseline: Schedule::default(),
@@ -66,19 +69,21 @@ fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<
         shard,
         warm_starts: WarmStarts::Off,
         durations: Durations::of(&Config::default()),
+        varies_dates: true,
         keeps_going: false,
         real_time_limit: None,
     };
     let tried = Lock::new(BTreeSet::new());
     let run = &|Order { schedule, .. }: &Order| {
-        let is_single = schedule.faults.len() == 1 && schedule.seed.is_none();
-        tried.lock().extend(is_single.then(|| schedule.one_line()));
+        let is_new = schedule.faults.is_empty() || tried.lock().insert(schedule.one_line());
+        assert!(is_new, "{schedule} runs twice");
         run(schedule, test.0, test.1)
     };
     let executor = Executor {
         run,
         pool: None,
         show_status: &drop,
+        on_failure: &|_, _, _| (),
         on_finding: &|_| false,
         recovery: Lock::default(),
     };
@@ -88,17 +93,19 @@ fn singles(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<
 }
 
 #[test]
-fn shards_together_try_every_single_fault_of_the_whole_search() {
+fn shards_share_the_budget_and_no_fault() {
     for (budget, count, test) in
         [(500, 8, (200, false)), (300, 2, (9, false)), (60, 3, (40, false)), (400, 4, (60, true))]
     {
-        let (mut missed, runs) = singles(budget, None, test);
-        assert!(runs == budget && missed.len() > budget / 5, "{runs} {}", missed.len());
+        let (whole, runs) = tried(budget, None, test);
+        assert!(runs == budget && whole.len() > budget * 2 / 3, "{runs} {}", whole.len());
+        let mut all = BTreeSet::new();
         for index in 0..count {
-            let (tried, runs) = singles(budget, Some(Shard { index, count }), test);
-            assert!(runs < 2 * budget / count, "{runs} of {budget} runs are in one of {count}");
-            missed.retain(|schedule| !tried.contains(schedule));
+            let (own, runs) = tried(budget, Some(Shard { index, count }), test);
+            assert_eq!(runs, 1 + (budget - 1).div_ceil(count));
+            assert_eq!(all.intersection(&own).next(), None);
+            all.extend(own);
         }
-        assert_eq!(missed, BTreeSet::new());
+        assert!(all.len() > budget / 2, "{} of {budget} runs have faults", all.len());
     }
 }

@@ -207,6 +207,8 @@ pub(super) struct Executor<'a> {
     /// Without it, runs are threads.
     pub pool: Option<Lock<Pool>>,
     pub show_status: &'a (dyn Fn(Status) + Sync),
+    /// Takes the number, the schedule and the message of a failed run, before that is shrunk.
+    pub on_failure: &'a (dyn Fn(usize, &Schedule, &str) + Sync),
     /// Takes a finding at once, because a CI job can be stopped before the search ends. Returns whether that goes on.
     pub on_finding: &'a (dyn Fn(&Finding) -> bool + Sync),
     /// How a suite has run again in the baseline.

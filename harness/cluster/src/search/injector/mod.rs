@@ -12,25 +12,31 @@ mod calls;
 mod reactions;
 mod recorder;
 mod scheduled;
+mod spots;
 #[cfg(feature = "programs")]
 pub(crate) mod stalls;
 mod windows;
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
+use harness_sim::posix::kept::temporary_files;
+use harness_sim::posix::unsimulated;
 use tokio::time::sleep;
 
 use self::calls::{Calls, Observed};
 use self::reactions::Reactions;
 use self::recorder::Recorder;
 use self::scheduled::Scheduled;
+use self::spots::Behaviour;
 use self::windows::{Exposure, Exposures, WindowId, Windows};
-use crate::faults::active::Undo;
+use crate::faults::active::{Undo, faults};
 use crate::faults::messages::Sent;
+use crate::faults::operations::operations;
 use crate::faults::victim::{Injection, Request, Victim};
 use crate::hosts::target::{Target, target_names};
 use crate::hosts::units::units;
@@ -41,9 +47,10 @@ use crate::model::schedule::{Moment, Schedule, ordinal};
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::trace::{Start, Trace};
 use crate::state::conversations::Transfer;
+use crate::state::directory::directory;
 use crate::state::observer::observer;
 use crate::state::report::{EntryId, report};
-use crate::state::{self, world};
+use crate::state::{self, config, world};
 
 /// The delay of [`Moment::DuringPrevious`]. It is shorter than any default fault.
 const OVERLAP_DELAY: Duration = Duration::from_millis(100);
@@ -70,7 +77,10 @@ pub(crate) struct Injector {
     reactions: RefCell<Option<Reactions>>,
     #[cfg(feature = "programs")]
     visits: RefCell<stalls::Visits>,
+    behaviour: RefCell<Behaviour>,
     has_lost_power: Cell<bool>,
+    /// Processes of our own servers that no open window covers.
+    bystanders: RefCell<BTreeSet<ProcessId>>,
     trace: RefCell<Trace>,
 }
 
@@ -96,7 +106,9 @@ impl Injector {
             reactions: RefCell::default(),
             #[cfg(feature = "programs")]
             visits: RefCell::default(),
+            behaviour: RefCell::default(),
             has_lost_power: Cell::new(false),
+            bystanders: RefCell::default(),
             trace: RefCell::default(),
         }
     }
@@ -105,13 +117,12 @@ impl Injector {
     pub fn open_window(self: Rc<Self>, entry: EntryId, target: Target, kinds: &[Chaos]) -> Undo {
         let window = WindowId(entry);
         self.windows.borrow_mut().open(window, target, kinds.to_vec());
+        self.bystanders.take();
         let allowances = kinds.iter().map(|kind| self.windows.borrow().allowance(window, *kind));
         self.trace.borrow_mut().allowances.extend(allowances);
         if self.start.set(world().now()).is_ok() {
-            self.trace.borrow_mut().beginning = has_programs().then(|| Beginning {
-                has_inputs: observer().update(|run| !run.inputs.is_empty()),
-                has_lost_power: self.has_lost_power.get(),
-            });
+            let (mut trace, beginning) = (self.trace.borrow_mut(), self.beginning());
+            (trace.start, trace.beginning) = (world().now(), beginning);
         }
         let now = self.now();
         for (index, scheduled) in self.indexed() {
@@ -127,6 +138,46 @@ impl Injector {
             }
         }
         Box::new(move || self.close_window(window))
+    }
+
+    fn beginning(&self) -> Option<Beginning> {
+        let (has_programs, has_inputs) =
+            (has_programs(), observer().update(|run| !run.inputs.is_empty()));
+        // Only the snapshot of programs restores files, and a cold start without them is cheaper than one for each input.
+        let has_servers = units().history().keys().any(|process| !user_code().includes(*process));
+        let has_files = directory().root().is_some() || !unsimulated(temporary_files).is_empty();
+        (has_programs || (has_servers && !has_files && !has_inputs)).then(|| Beginning {
+            has_programs,
+            has_inputs,
+            has_lost_power: self.has_lost_power.get(),
+        })
+    }
+
+    pub fn has_open_window(&self) -> bool {
+        self.windows.borrow().any_is_open()
+    }
+
+    /// Returns for how long the selected faults go on, unless the test has no time to wait for that.
+    pub fn time_left(&self, selects: fn(Action) -> bool) -> Option<Duration> {
+        let selected = self
+            .faults
+            .iter()
+            .filter(|it| selects(it.fault.action) && !it.fault.duration.is_zero());
+        let left = selected.filter_map(Scheduled::planned_end).max()?.saturating_sub(self.now());
+        // Its end can be due in this instant.
+        Some(left.max(Duration::from_millis(1)))
+            .filter(|left| world().now() + *left < config().time_limit / 2)
+    }
+
+    /// Returns whether a message between these can be neither a fault point nor a line of a report.
+    pub fn ignores(&self, processes: [ProcessId; 2]) -> bool {
+        processes.into_iter().all(|process| {
+            let mut bystanders = self.bystanders.borrow_mut();
+            bystanders.contains(&process)
+                || (!user_code().includes(process)
+                    && self.exposures_of(process).is_empty()
+                    && bystanders.insert(process))
+        })
     }
 
     fn close_window(&self, window: WindowId) {
@@ -162,13 +213,19 @@ impl Injector {
         {
             trace.stalls = self.visits.take().finish();
         }
+        (trace.behaviour, trace.is_narrowed) =
+            (self.behaviour.take().finish(), faults().any_is_narrowed());
         trace.starts = self.faults.iter().map(Scheduled::outcome).collect();
-        self.recorder.take().finish(self.start.get().copied().unwrap_or_default(), &mut trace);
+        self.recorder.take().finish(&mut trace);
         trace
     }
 
     /// Handles a call of a process. `transfer` is `None` for a name lookup.
     pub fn on_call(&self, process: ProcessId, transfer: Option<&Transfer>) {
+        self.trace.borrow_mut().work += 1;
+        if let Some(transfer) = transfer.filter(|_| self.records_points) {
+            self.behaviour.borrow_mut().observe(transfer);
+        }
         if self.faults.iter().all(Scheduled::has_started) && !self.recorder.borrow().is_recording()
         {
             return;
@@ -178,7 +235,7 @@ impl Injector {
         }
         // A kubelet also writes real files, but only to provide volumes. Our etcd has its own tests of torn writes.
         let is_for_users = |event: &IoEvent| {
-            matches!(event.operation, Operation::FileChange | Operation::SyncStart)
+            matches!(event.operation, Operation::FileChange(_) | Operation::SyncStart)
         };
         if transfer.is_some_and(|it| is_for_users(&it.event)) && !user_code().runs_in(process) {
             return;
@@ -186,15 +243,20 @@ impl Injector {
         let senders = self.exposures_of(process);
         for (name, exposures) in &senders {
             let observed = self.calls.borrow_mut().count(name, transfer);
-            self.recorder.borrow_mut().record_call(exposures, &observed, self.now());
-            self.recorder.borrow_mut().record_message(exposures, &[], &observed, self.now());
+            if let Some(aimed) = aimed_at(exposures, transfer) {
+                self.recorder.borrow_mut().record_call(&aimed, &observed, self.now());
+                self.recorder.borrow_mut().record_message(&aimed, &[], &observed, self.now());
+            }
             self.begin_due(name, exposures, &observed);
         }
         let Some((write, sent)) = transfer.zip(transfer.and_then(Sent::of)) else { return };
-        let senders = Vec::from_iter(senders.into_values().flatten());
+        let senders = aimed_at(&Vec::from_iter(senders.into_values().flatten()), transfer)
+            .unwrap_or_default();
         for (name, exposures) in &self.exposures_of(sent.processes[1]) {
             let observed = self.calls.borrow_mut().count_incoming(name, write);
-            self.recorder.borrow_mut().record_message(exposures, &senders, &observed, self.now());
+            if let Some(aimed) = aimed_at(exposures, transfer) {
+                self.recorder.borrow_mut().record_message(&aimed, &senders, &observed, self.now());
+            }
             self.begin_due(name, exposures, &observed);
         }
     }
@@ -207,8 +269,12 @@ impl Injector {
 
     fn begin_due(&self, victim: &str, exposures: &[Exposure], observed: &Observed<'_>) {
         for (index, scheduled) in self.indexed() {
-            if scheduled.fault.victim == victim && scheduled.is_due(observed) {
-                self.begin_at_call(index, exposures, observed);
+            // After another fault or with another seed, that call can belong to another place.
+            if scheduled.fault.victim == victim
+                && scheduled.is_due(observed)
+                && let Some(aimed) = aimed_at(exposures, observed.transfer)
+            {
+                self.begin_at_call(index, &aimed, observed);
             }
         }
     }
@@ -261,19 +327,23 @@ impl Injector {
         let allowing =
             Vec::from_iter(exposures.iter().filter(|exposure| exposure.allows(fault.action)));
         let Some(Exposure { window, victim, .. }) = allowing.first() else { return };
-        let has_peer = fault.peer.as_ref().is_none_or(|peer| target_names().contains(peer));
+        let has_peer = fault.peer.as_ref().is_none_or(|peer| match fault.action {
+            Action::Begin => operations().waiting().contains(peer),
+            _ => target_names().contains(peer),
+        });
         if !has_peer || scheduled.has_started() {
             return;
         }
         let allowances = allowing.iter().filter_map(|it| it.allowance(fault.action)).collect();
         let start = Start {
             at: self.now(),
+            lasted: None,
             allowances,
             has_effect: false,
             anchor: scheduled.anchor(),
             last_transfer: self.calls.borrow().last_transfer(&fault.victim),
         };
-        let peer = fault.peer.as_ref().map(Target::from);
+        let peer = fault.peer.clone();
         scheduled.start(*window, start, || victim.clone().inject(Injection { peer, ..injection }));
         if self.records_points && self.faults.len() == 1 {
             self.reactions.replace(Some(Reactions::from_now()));
@@ -300,7 +370,7 @@ impl Injector {
     }
 
     fn end_if(&self, index: FaultIndex, selects: impl FnOnce(WindowId) -> bool) {
-        if self.get(index).end_if(selects) {
+        if self.get(index).end_if(self.now(), selects) {
             self.finish_reactions();
             self.restart_recording(index);
         }
@@ -315,8 +385,10 @@ impl Injector {
     /// Records a point for every victim, without a call.
     fn record_all(&self, moment: &Moment) {
         if self.recorder.borrow().is_recording() {
-            for exposures in self.windows.borrow().all_exposures().values() {
-                self.recorder.borrow_mut().record_time(exposures, moment, self.now());
+            for exposures in
+                self.windows.borrow().all_exposures().values().filter_map(|it| aimed_at(it, None))
+            {
+                self.recorder.borrow_mut().record_time(&exposures, moment, self.now());
             }
         }
     }
@@ -343,6 +415,12 @@ impl Injector {
     fn indexed(&self) -> impl Iterator<Item = (FaultIndex, &Scheduled)> {
         (0..).map(FaultIndex).zip(&self.faults)
     }
+}
+
+/// Returns those whose windows are not narrowed to other places, if there are any.
+fn aimed_at(exposures: &[Exposure], call: Option<&Transfer>) -> Option<Vec<Exposure>> {
+    let aimed = exposures.iter().filter(|it| faults().aims_at(it.window.0, call));
+    Some(Vec::from_iter(aimed.cloned())).filter(|aimed| !aimed.is_empty())
 }
 
 fn has_programs() -> bool {

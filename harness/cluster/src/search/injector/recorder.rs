@@ -6,17 +6,20 @@ use std::time::Duration;
 use harness_sim::ProcessId;
 
 use super::calls::Observed;
+use super::spots::Spots;
 use super::windows::{Exposure, WindowId};
 use crate::faults::datagrams;
 use crate::faults::messages::Sent;
+use crate::faults::operations::operations;
 use crate::faults::victim::{Request, Victim};
+use crate::hosts::machines::machines;
 use crate::hosts::units::units;
 use crate::model::kinds::Action;
 use crate::model::message::Execution;
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::search::shared::durations::Durations;
-use crate::search::shared::points::{MessageRanker, Point, Rank, Ranker};
+use crate::search::shared::points::{MessageRanker, Point, Rank, Ranker, Spot};
 use crate::search::shared::trace::{Counts, Trace};
 use crate::state::{config, world};
 
@@ -25,6 +28,8 @@ const LAST_MOMENT: Duration = Duration::from_millis(2);
 /// A baseline passes on this many points, or as many as the budget has runs.
 const BASELINE_POINTS_MIN: usize = 2000;
 const RECOVERY_POINTS_MAX: usize = 100;
+/// Any run passes on this many more that have a place of their own.
+const SPOTS_MAX: usize = 1000;
 /// When a program does something new, this many calls before it count as new too.
 const CAUSING_CALLS: usize = 3;
 const HIDDEN_STATEMENTS: &str = "those on a connection with TLS or with unknown messages";
@@ -39,6 +44,7 @@ pub(super) struct Recorder {
     /// Those of the actions that need a message.
     message_points: Vec<Point>,
     victims: BTreeMap<String, Usage>,
+    spots: Spots,
     counts: Counts,
     /// See [`Trace::statements`].
     statements: BTreeMap<String, bool>,
@@ -111,13 +117,14 @@ impl Recorder {
         }
         let peer = message.map(|message| place_of(message.peer));
         let peers = Vec::from_iter(peer.filter(|peer| *peer != exposures[0].victim.host));
-        self.add(exposures, Moment::Call(nth, call.clone()), actions, peers, at, rank);
+        let spots = observed.transfer.map_or_default(|it| self.spots.of_call(it));
+        self.add(exposures, (Moment::Call(nth, call.clone()), at), actions, peers, (rank, spots));
         if *call == Call::FileChange {
             self.victims.get_mut(&name).expect("`add` has added it").has_changed_files = true;
         }
     }
 
-    /// Records a message to or from a victim in a baseline. What `senders` allow has been recorded for them.
+    /// Records a message to or from a victim. What `senders` allow has been recorded for them.
     pub fn record_message(
         &mut self,
         exposures: &[Exposure],
@@ -125,11 +132,11 @@ impl Recorder {
         observed: &Observed<'_>,
         at: Duration,
     ) {
-        let is_wanted = self.is_baseline && self.is_recording();
-        let Some(sent) = observed.transfer.and_then(Sent::of).filter(|_| is_wanted) else { return };
+        let transfer = observed.transfer.filter(|_| self.is_recording());
+        let Some((transfer, sent)) = transfer.zip(transfer.and_then(Sent::of)) else { return };
         let (message, content) = observed.message().zip(observed.content()).expect("it was sent");
         let mut actions = allowed_actions(exposures);
-        if actions.contains(&Action::Cancel) {
+        if self.is_baseline && actions.contains(&Action::Cancel) {
             for Execution { sql, is_reached } in
                 observed.decoded().iter().flat_map(|it| &it.executions)
             {
@@ -141,7 +148,8 @@ impl Recorder {
         }
         actions
             .retain(|action| sent.allows(*action) && !senders.iter().any(|it| it.allows(*action)));
-        if actions.is_empty() {
+        let spots = self.spots.of_write(transfer);
+        if actions.is_empty() || (spots.is_empty() && !self.is_baseline) {
             return;
         }
         let victim = exposures[0].victim.name();
@@ -158,6 +166,8 @@ impl Recorder {
             moment: Moment::Call(observed.nth, observed.call.clone()),
             actions,
             peers: Vec::new(),
+            operations: Vec::new(),
+            spots,
             damages: Vec::new(),
             at,
             rank,
@@ -189,35 +199,39 @@ impl Recorder {
                 !action.traits().needs_message
                     && !matches!(action, Action::LoseReply | Action::FailLookups)
             });
-            self.add(exposures, moment.clone(), actions, Vec::new(), at, rank);
+            self.add(exposures, (moment.clone(), at), actions, Vec::new(), (rank, Vec::new()));
         }
     }
 
     fn add(
         &mut self,
         exposures: &[Exposure],
-        moment: Moment,
+        (moment, at): (Moment, Duration),
         actions: Vec<Action>,
         peers: Vec<String>,
-        at: Duration,
-        rank: Rank,
+        (rank, spots): (Rank, Vec<Spot>),
     ) {
         let victim = &exposures[0].victim;
         let is_baseline = self.is_baseline;
         let usage = self.usage(exposures);
         usage.peers.extend(peers.iter().cloned());
-        // A schedule has one damage for all its power losses, so only a first fault chooses it.
-        let can_damage = is_baseline
+        // A schedule has one damage for all its power losses, so only the first of them chooses it.
+        let has_damage = config().schedule.as_ref().is_some_and(|it| it.damage.is_some());
+        let can_damage = (is_baseline || (!has_damage && !spots.is_empty()))
             && actions.contains(&Action::PowerOff)
             && std::mem::take(&mut usage.has_changed_files);
         let damages = if can_damage { distinct_damages(&victim.host) } else { Vec::new() };
-        if self.is_baseline || !rank.is_repeat {
+        if self.is_baseline || !rank.is_repeat || !spots.is_empty() {
+            let operations =
+                if actions.contains(&Action::Begin) { operations().waiting() } else { Vec::new() };
             self.points.push(Point {
                 victim: victim.name(),
                 is_pod: victim.is_pod,
                 moment,
                 actions,
                 peers,
+                operations,
+                spots,
                 damages,
                 at,
                 rank,
@@ -225,12 +239,13 @@ impl Recorder {
         }
     }
 
-    /// Moves the points into `trace`. `start` is the time at which chaos began.
-    pub fn finish(self, start: Duration, trace: &mut Trace) {
+    /// Moves the points into `trace`.
+    pub fn finish(self, trace: &mut Trace) {
         let Recorder {
             mut points,
             message_points,
             victims,
+            spots,
             mut counts,
             is_baseline,
             statements,
@@ -243,7 +258,7 @@ impl Recorder {
             if !matches!(point.moment, Moment::Call(..)) {
                 point.peers = victims[&point.victim].peers.iter().cloned().collect();
             }
-            reaches[&point.victim].restrict(point, start);
+            reaches[&point.victim].restrict(point, trace.start);
         }
         points.retain(|point| {
             let is_in_time =
@@ -251,25 +266,21 @@ impl Recorder {
             is_in_time && !point.actions.is_empty()
         });
         points.extend(message_points);
+        spots.finish(&mut points);
         counts.points_without_repeats = points.iter().filter(|point| !point.rank.is_repeat).count();
         let config = &config();
         let durations = Durations::of(config);
-        for point in &points {
-            if is_baseline {
-                for exposure in victims[&point.victim].exposures.values() {
-                    trace
-                        .offered
-                        .extend(point.actions.iter().filter_map(|it| exposure.allowance(*it)));
-                }
+        for point in points.iter().filter(|_| is_baseline) {
+            for exposure in victims[&point.victim].exposures.values() {
+                trace.offered.extend(point.actions.iter().filter_map(|it| exposure.allowance(*it)));
             }
             counts.faults += durations.choices(point, trace).len();
         }
         points.sort_by_key(|point| (point.rank.is_repeat, point.rank.level));
-        points.truncate(if is_baseline {
-            config.budget.max(BASELINE_POINTS_MIN)
-        } else {
-            RECOVERY_POINTS_MAX
-        });
+        let limit =
+            if is_baseline { config.budget.max(BASELINE_POINTS_MIN) } else { RECOVERY_POINTS_MAX };
+        let rest = points.split_off(limit.min(points.len()));
+        points.extend(rest.into_iter().filter(|point| !point.spots.is_empty()).take(SPOTS_MAX));
         trace.points = points;
         trace.counts = counts;
     }
@@ -282,15 +293,29 @@ fn distinct_damages(_host: &str) -> Vec<Damage> {
     Vec::new()
 }
 
+fn can_fail_over(_host: &str) -> bool {
+    #[cfg(feature = "programs")]
+    return crate::servers::programs::recipe::can_fail_over(_host);
+    #[cfg(not(feature = "programs"))]
+    false
+}
+
 fn allowed_actions(exposures: &[Exposure]) -> Vec<Action> {
     let is_allowed = |action: &Action| exposures.iter().any(|exposure| exposure.allows(*action));
-    // A stall has points of its own.
-    Action::ALL
-        .iter()
-        .copied()
-        .filter(is_allowed)
-        .filter(|action| *action != Action::Stall)
-        .collect()
+    let victim = &exposures[0].victim;
+    let applies = |action: &Action| match action {
+        // A stall has points of its own.
+        Action::Stall => false,
+        Action::Begin => !operations().waiting().is_empty(),
+        Action::Move => {
+            !victim.is_pod
+                && machines().can_move(&victim.host)
+                && units().of_host(&victim.host).is_some()
+        }
+        Action::FailOver => can_fail_over(&victim.host),
+        _ => true,
+    };
+    Action::ALL.iter().copied().filter(is_allowed).filter(applies).collect()
 }
 
 /// Returns the pod or host of a process.

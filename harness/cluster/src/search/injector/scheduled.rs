@@ -1,6 +1,7 @@
 //! The progress of one fault of a schedule.
 
 use std::cell::{OnceCell, RefCell};
+use std::time::Duration;
 
 use super::calls::Observed;
 use super::windows::WindowId;
@@ -21,6 +22,7 @@ pub(super) struct Scheduled {
     files: RefCell<Vec<String>>,
     /// Its log entry and its start, once it has started.
     started: OnceCell<(EntryId, Start)>,
+    ended: OnceCell<Duration>,
     /// Its window and its undoing, while it lasts.
     active: RefCell<Option<(WindowId, Undo)>>,
 }
@@ -32,6 +34,7 @@ impl Scheduled {
             messages: RefCell::default(),
             files: RefCell::default(),
             started: OnceCell::new(),
+            ended: OnceCell::new(),
             active: RefCell::default(),
         }
     }
@@ -42,6 +45,14 @@ impl Scheduled {
 
     pub fn has_ended(&self) -> bool {
         self.has_started() && self.active.borrow().is_none()
+    }
+
+    /// Returns when it is due to end, counted from the start of chaos, if it lasts.
+    pub fn planned_end(&self) -> Option<Duration> {
+        self.started
+            .get()
+            .filter(|_| !self.has_ended())
+            .map(|(_, start)| start.at + self.fault.duration)
     }
 
     /// Counts a call of its victim. Returns whether it starts at this call.
@@ -89,9 +100,9 @@ impl Scheduled {
     }
 
     /// Undoes it if it lasts, and `selects` its window. Returns whether it did.
-    pub fn end_if(&self, selects: impl FnOnce(WindowId) -> bool) -> bool {
+    pub fn end_if(&self, now: Duration, selects: impl FnOnce(WindowId) -> bool) -> bool {
         let ended = self.active.borrow_mut().take_if(|(window, _)| selects(*window));
-        ended.map(|(_, undo)| undo()).is_some()
+        ended.inspect(|_| _ = self.ended.set(now)).map(|(_, undo)| undo()).is_some()
     }
 
     /// Returns its start at the end of the run, when its effect is known.
@@ -101,6 +112,7 @@ impl Scheduled {
         let needs_time = [Action::Pause, Action::Stall, Action::ClockForward, Action::ClockBack]
             .contains(&self.fault.action);
         let is_void = needs_time && self.fault.duration.is_zero();
-        Some(Start { has_effect: report().has_effect(*entry) && !is_void, ..start.clone() })
+        let lasted = self.ended.get().map(|end| *end - start.at);
+        Some(Start { has_effect: report().has_effect(*entry) && !is_void, lasted, ..start.clone() })
     }
 }

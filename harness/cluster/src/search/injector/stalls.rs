@@ -3,23 +3,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use harness_sim::ProcessId;
 use harness_vtime::{Author, Child, Mechanism, Verdict, Visit, Watcher};
 
 use super::windows::Exposure;
-use super::{FaultIndex, Injector, injector};
+use super::{FaultIndex, Injector, after, injector};
+use crate::faults::active::faults;
 use crate::faults::victim::Injection;
 use crate::model::kinds::Action;
 use crate::model::message::show;
-use crate::model::schedule::{Call, Moment};
+use crate::model::schedule::{Call, Ending, Moment};
 use crate::search::shared::counter::Counter;
 use crate::search::shared::stalls::{Rivals, Stalls, Visited, rank};
+use crate::servers::programs::recipe::is_recipe;
 use crate::state::report::report;
 use crate::state::{self, config};
 
 /// A visit costs as much as three system calls, so a busy point is watched only this often, in own and in other code.
 const VISITS_MAX: [u32; 2] = [64, 16];
+const STOCK_COST: u32 = 5;
+/// The time in which a rival does what it can without waiting.
+const RIVAL_TIME: Duration = Duration::from_millis(1);
 const LINE_MAX: usize = 200;
 const RECORDS_MAX: usize = 20_000;
 /// A report names this many of the points that other threads pass during a stall.
@@ -50,11 +56,19 @@ pub(crate) fn attend(process: ProcessId, child: &mut Child) -> bool {
         return false;
     };
     let Some(exposure) = injector.stall_exposures(process).pop() else { return false };
-    let rivals = if child.has_had_threads() { Rivals::Threads } else { Rivals::Processes };
+    // The threads of our recipes get only the runs that no other fault wants.
+    let is_stock = is_recipe(&exposure.victim.host);
+    let rivals =
+        if child.has_had_threads() && !is_stock { Rivals::Threads } else { Rivals::Processes };
     let known = injector.visits.borrow().stalls.rivals;
     injector.visits.borrow_mut().stalls.rivals = rivals.max(known);
     if is_watched {
-        child.watch(Box::new(Watch { process, victim: exposure.victim.name() }));
+        child.watch(Box::new(Watch {
+            process,
+            victim: exposure.victim.name(),
+            is_stock,
+            stalled: None,
+        }));
     }
     is_watched
 }
@@ -62,6 +76,9 @@ pub(crate) fn attend(process: ProcessId, child: &mut Child) -> bool {
 struct Watch {
     process: ProcessId,
     victim: String,
+    is_stock: bool,
+    /// A stall that waits for a rival, with its thread and its lock.
+    stalled: Option<(FaultIndex, u64, u64)>,
 }
 
 impl Watch {
@@ -88,7 +105,7 @@ impl Watch {
                 } else {
                     "locks and atomics"
                 },
-                [0, 2, 5][author as usize] + u32::from(visit.point.starts_with("atomic")),
+                [0, 2, 5][author as usize] + u32::from(visit.is_atomic),
             ),
         };
         visits.stalls.kinds.entry(self.victim.clone()).or_default().insert(kind.to_owned());
@@ -100,7 +117,7 @@ impl Watch {
                 victim: self.victim.clone(),
                 moment,
                 at: injector.now(),
-                cost,
+                cost: cost + if self.is_stock { STOCK_COST } else { 0 },
                 is_call,
                 site,
                 thread,
@@ -129,6 +146,7 @@ impl Watcher for Watch {
         let injector = state::get::<Injector>();
         injector.records_points
             || config().detail.has_report
+            || injector.faults.iter().any(|it| it.fault.ending == Ending::AfterRival)
             || self.pending(&injector, point).next().is_some()
     }
 
@@ -137,8 +155,14 @@ impl Watcher for Watch {
         let nth =
             injector.visits.borrow_mut().counts.next((self.victim.clone(), visit.point.to_owned()))
                 + 1;
-        if let Some((index, _)) = self.pending(&injector, visit.point).find(|(_, own)| *own == nth)
-        {
+        let is_rival = |(_, thread, object): &mut (_, u64, u64)| {
+            *thread != visit.thread && *object == visit.object
+        };
+        if let Some((index, ..)) = self.stalled.take_if(is_rival) {
+            after(RIVAL_TIME, move |injector| injector.end_if(index, |_| true));
+        }
+        let due = self.pending(&injector, visit.point).find(|(_, own)| *own == nth);
+        if let Some((index, _)) = due {
             let is_over = Arc::new(AtomicBool::new(false));
             let injection = Injection {
                 is_over: Some(is_over.clone()),
@@ -147,6 +171,8 @@ impl Watcher for Watch {
             injector.begin(index, &injector.stall_exposures(self.process), injection);
             if injector.get(index).has_started() {
                 injector.visits.borrow_mut().overtakers.remove(&self.victim);
+                let awaits_rival = injector.get(index).fault.ending == Ending::AfterRival;
+                self.stalled = awaits_rival.then_some((index, visit.thread, visit.object));
                 return Verdict::Stall(is_over);
             }
         }
@@ -182,7 +208,7 @@ impl Injector {
         self.exposures_of(process)
             .into_values()
             .flatten()
-            .filter(|it| it.allows(Action::Stall))
+            .filter(|it| it.allows(Action::Stall) && !faults().is_narrowed(it.window.0))
             .collect()
     }
 }

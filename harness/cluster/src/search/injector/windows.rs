@@ -41,12 +41,12 @@ pub(super) struct Exposure {
 
 impl Exposure {
     pub fn allowance(&self, action: Action) -> Option<Allowance> {
-        self.allows(action).then(|| allowance(&self.label, action.kind()))
+        action.kind().filter(|_| self.allows(action)).map(|kind| allowance(&self.label, kind))
     }
 
     pub fn allows(&self, action: Action) -> bool {
         // The test's own host has no programs, and cannot lose power.
-        self.kinds.contains(&action.kind())
+        action.kind().is_none_or(|kind| self.kinds.contains(&kind))
             && !(action.traits().stops_programs && self.victim.host == TEST_HOST)
     }
 }

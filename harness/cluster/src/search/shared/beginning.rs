@@ -7,6 +7,8 @@ use crate::model::schedule::Schedule;
 /// The optional parts of a schedule that a run has read before its first `chaos` call.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Beginning {
+    /// Whether real programs were running, which makes a cold start slow.
+    pub has_programs: bool,
     pub has_inputs: bool,
     pub has_lost_power: bool,
 }
@@ -22,8 +24,10 @@ impl Beginning {
             damage,
             seed,
             inputs,
+            crossing,
         } = own;
         *seed == other.seed
+            && *crossing == other.crossing
             && *splits_reads == other.splits_reads
             && *yields_at_locks == other.yields_at_locks
             && own.has_two_processors() == other.has_two_processors()
@@ -42,6 +46,7 @@ fn beginning_depends_only_on_what_it_has_read() {
         ("input seed 3", [true, false, true]),
         ("tear unsynced writes", [true, true, false]),
         ("seed 3", [false; 3]),
+        ("reach 2028-01-01T00:00:00Z after 1s", [false; 3]),
         ("split reads", [false; 3]),
         ("yield at locks", [false; 3]),
         ("stall a thread of a at its 1st write, for 1s", [false; 3]),

@@ -97,8 +97,8 @@ impl Durations {
                 _ => vec![self.short, self.long],
             };
             durations.dedup();
-            let peers = match action.traits().peer_word {
-                Some(_) => Vec::from_iter(point.peers.iter().map(Some)),
+            let peers = match point.peers_of(action) {
+                Some(peers) => Vec::from_iter(peers.iter().map(Some)),
                 None => vec![None],
             };
             for peer in peers {

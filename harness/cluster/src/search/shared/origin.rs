@@ -5,13 +5,21 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 
+use harness_env::Lock;
+use harness_sim::fork::{self, Forked, Paused};
+use harness_sim::posix::footprint;
+use harness_sim::posix::kept::{Kept, temporary_files};
+#[cfg(feature = "programs")]
+use harness_vtime::{Inherited, Snapshot};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
 use crate::model::suite::Guidance;
+use crate::state::directory::directory;
 
 /// A run that the driver asks for.
 #[derive(Clone, Serialize, Deserialize)]
@@ -48,81 +56,76 @@ pub fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
     Ok(serde_json::from_str(&line)?)
 }
 
-#[cfg(feature = "programs")]
-pub(crate) use copies::{become_origin, serve};
+static DRIVER: Lock<Option<Driver>> = Lock::new(None);
 
-#[cfg(feature = "programs")]
-mod copies {
-    use std::os::unix::net::UnixStream;
-    use std::path::{Path, PathBuf};
+struct Driver {
+    stream: UnixStream,
+    list: PathBuf,
+    #[cfg(feature = "programs")]
+    inherited: Inherited,
+}
 
-    use harness_env::Lock;
-    use harness_sim::fork::{self, Forked, Paused};
-    use harness_sim::posix::footprint;
-    use harness_sim::posix::kept::{Kept, temporary_files};
-    use harness_vtime::{Inherited, Snapshot};
+/// Makes the next run of this process an origin. That never ends its test, so it lists its temporary files in the
+/// file `list`, for the driver to remove.
+pub(crate) fn become_origin(stream: UnixStream, list: PathBuf) {
+    *DRIVER.lock() = Some(Driver {
+        stream,
+        list,
+        #[cfg(feature = "programs")]
+        inherited: Inherited::now().expect("a search has read /proc before"),
+    });
+}
 
-    use super::{Order, Reply, receive, send};
-    use crate::state::directory::directory;
-
-    static DRIVER: Lock<Option<(UnixStream, Inherited, PathBuf)>> = Lock::new(None);
-
-    /// Makes the next run of this process an origin. That never ends its test, so it lists its temporary files in the
-    /// file `list`, for the driver to remove.
-    pub(crate) fn become_origin(driver: UnixStream, list: PathBuf) {
-        let inherited = Inherited::now().expect("a search has read /proc before");
-        *DRIVER.lock() = Some((driver, inherited, list));
-    }
-
-    /// In an origin, this returns only in the copies, each with its order. In any other run it returns `None`.
-    pub(crate) fn serve() -> Option<Order> {
-        let (driver, inherited, list) = DRIVER.lock().take()?;
-        fork::pause(move |paused| match copy_for_each_order(paused, &driver, &inherited, &list) {
-            Ok(order) => Some(order),
-            Err(error) => {
-                _ = send(&driver, &Reply::Err(error.0));
-                fork::exit(1)
-            }
-        })
-    }
-
-    /// Why the run cannot be copied.
-    struct Refusal(String);
-
-    impl<E: std::fmt::Display> From<E> for Refusal {
-        fn from(error: E) -> Self {
-            Refusal(error.to_string())
+/// In an origin, this returns only in the copies, each with its order. In any other run it returns `None`.
+pub(crate) fn serve() -> Option<Order> {
+    let driver = DRIVER.lock().take()?;
+    fork::pause(move |paused| match copy_for_each_order(paused, &driver) {
+        Ok(order) => Some(order),
+        Err(error) => {
+            _ = send(&driver.stream, &Reply::Err(error.0));
+            fork::exit(1)
         }
-    }
+    })
+}
 
-    fn copy_for_each_order(
-        paused: &Paused,
-        driver: &UnixStream,
-        inherited: &Inherited,
-        list: &Path,
-    ) -> Result<Order, Refusal> {
-        let directory = directory();
-        let mut files = temporary_files();
-        files.retain(|path| !directory.owns(path));
-        std::fs::write(list, serde_json::to_string(&files)?)?;
-        paused.check()?;
-        files.extend(directory.root());
-        let is_restored =
-            |path: &Path| directory.owns(path) || files.iter().any(|top| path.starts_with(top));
-        footprint::describe(is_restored).map_or(Ok(()), Err)?;
-        let mut snapshot = Snapshot::take(inherited, &files)?;
-        let kept = Kept::new(files);
-        loop {
-            let order = receive(driver)?;
-            match paused.check()?.fork()? {
-                Forked::Copy => {
-                    kept.adopt();
-                    return Ok(snapshot.resume().map(|()| order)?);
-                }
-                Forked::Ended(status) if status.success() => snapshot.repair()?,
-                Forked::Ended(_) => fork::exit(1),
+/// Why the run cannot be copied.
+struct Refusal(String);
+
+impl<E: std::fmt::Display> From<E> for Refusal {
+    fn from(error: E) -> Self {
+        Refusal(error.to_string())
+    }
+}
+
+fn copy_for_each_order(paused: &Paused, driver: &Driver) -> Result<Order, Refusal> {
+    let directory = directory();
+    let mut files = temporary_files();
+    files.retain(|path| !directory.owns(path));
+    std::fs::write(&driver.list, serde_json::to_string(&files)?)?;
+    paused.check()?;
+    files.extend(directory.root());
+    let is_restored =
+        |path: &Path| directory.owns(path) || files.iter().any(|top| path.starts_with(top));
+    footprint::describe(is_restored).map_or(Ok(()), Err)?;
+    // Without programs, only a run that has no files yet gets here.
+    #[cfg(feature = "programs")]
+    let mut snapshot =
+        Snapshot::has_programs().then(|| Snapshot::take(&driver.inherited, &files)).transpose()?;
+    let kept = Kept::new(files);
+    loop {
+        let order = receive(&driver.stream)?;
+        match paused.check()?.fork()? {
+            Forked::Copy => {
+                kept.adopt();
+                #[cfg(feature = "programs")]
+                snapshot.map_or(Ok(()), Snapshot::resume)?;
+                return Ok(order);
             }
-            send(driver, &Reply::Ok(()))?;
+            Forked::Ended(status) if status.success() => {}
+            Forked::Ended(_) => fork::exit(1),
         }
+        #[cfg(feature = "programs")]
+        snapshot.iter_mut().try_for_each(Snapshot::repair)?;
+        send(&driver.stream, &Reply::Ok(()))?;
     }
 }

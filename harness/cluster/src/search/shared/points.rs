@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::counter::{Counter, log};
 use crate::model::kinds::Action;
-use crate::model::message::{Decoded, stable_words, words};
+use crate::model::message::{Decoded, Effect, stable_words, words};
+use crate::model::place::Place;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::state::conversations::{Flow, reversed};
 
@@ -27,11 +28,55 @@ pub(crate) struct Point {
     pub actions: Vec<Action>,
     /// The hosts or pods from which the victim can be partitioned here.
     pub peers: Vec<String>,
+    /// The operations that can begin here.
+    pub operations: Vec<String>,
+    pub spots: Vec<Spot>,
     /// What a power loss can do here besides losing everything, unless it could at the previous point too.
     pub damages: Vec<Damage>,
     /// The time since the start of chaos.
     pub at: Duration,
     pub rank: Rank,
+}
+
+impl Point {
+    /// Returns the possible peers of an action that has one.
+    pub fn peers_of(&self, action: Action) -> Option<&[String]> {
+        action.traits().peer_word?;
+        Some(if action == Action::Begin { &self.operations } else { &self.peers })
+    }
+}
+
+/// What a point is to a place.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Spot {
+    pub place: Place,
+    pub step: Step,
+    pub effect: Effect,
+    /// The same for all points of one request. It grows with time, for requests and for files.
+    pub number: u32,
+    /// A hash of what its process has done before, or 0 after its start.
+    pub context: u64,
+    /// Whether it leaves work half done, as a first of two commits or an overwrite does.
+    pub begins_gap: bool,
+    /// Whether it is the statement that goes on with such work.
+    pub ends_gap: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// The client has written a request.
+    Sent,
+    Received,
+    Answered,
+    /// A file is about to grow.
+    Writing,
+    Written,
+    Overwritten,
+    Renamed,
+    /// It was created or removed.
+    Named,
+    Syncing,
+    Synced,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -46,7 +91,7 @@ pub(crate) struct Rank {
 }
 
 /// A hash of a call's victim, its shape and its words.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Class(u64);
 
 #[cfg(feature = "programs")]
@@ -146,7 +191,7 @@ impl MessageRanker {
 }
 
 /// The result is only compared for equality, so it need not be stable between Rust releases.
-fn hash(value: impl Hash) -> u64 {
+pub(crate) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

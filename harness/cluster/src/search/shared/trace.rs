@@ -12,7 +12,7 @@ use super::points::Point;
 use super::stalls::{Rivals, Stalls};
 use crate::model::observed::Observed;
 use crate::model::outcome::{Reason, Transcript};
-use crate::model::schedule::{Moment, Schedule};
+use crate::model::schedule::{Ending, Moment, Schedule};
 
 /// Everything that remains of a run.
 pub(crate) struct Execution<T> {
@@ -34,6 +34,8 @@ pub(crate) struct Allowance {
 pub(crate) struct Start {
     /// The time since the start of chaos.
     pub at: Duration,
+    /// `None` if it has outlasted the test.
+    pub lasted: Option<Duration>,
     pub allowances: Vec<Allowance>,
     /// Whether it stopped a program, or affected a packet, a disk or a clock.
     pub has_effect: bool,
@@ -50,6 +52,8 @@ pub(crate) struct Trace {
     pub(crate) allowances: BTreeSet<Allowance>,
     /// Those of them for which the run has a point.
     pub(crate) offered: BTreeSet<Allowance>,
+    /// When chaos has begun.
+    pub(crate) start: Duration,
     /// The time from the start of chaos to its end.
     pub(crate) length: Duration,
     /// The same to the end of the test.
@@ -65,7 +69,13 @@ pub(crate) struct Trace {
     /// Why a later copy of the same snapshot could see something that this run has left.
     pub(crate) leak: Option<String>,
     pub(crate) observed: Observed,
-    /// `None` unless a program was running at the first `chaos` call. Without one, a snapshot would save little.
+    /// A hash of what its programs have said. Two runs with the same one have probably tested the same.
+    pub(crate) behaviour: u64,
+    /// The number of its reads, writes and calls on files.
+    pub(crate) work: usize,
+    /// Whether faults may start only at some places.
+    pub(crate) is_narrowed: bool,
+    /// `None` if a snapshot at the first `chaos` call would save little.
     pub(crate) beginning: Option<Beginning>,
 }
 
@@ -84,6 +94,24 @@ impl Trace {
     /// Returns whether any fault could start in this run.
     pub fn has_points(&self) -> bool {
         !self.points.is_empty() || self.stalls.rivals != Rivals::None
+    }
+
+    /// Returns whether a run with another beginning has to boot real programs again.
+    pub fn boots_programs(&self) -> bool {
+        self.beginning.is_some_and(|beginning| beginning.has_programs)
+    }
+
+    /// Marks the faults of this run's schedule that have not lasted for their duration.
+    pub fn with_real_ends(&self, schedule: &Schedule) -> Schedule {
+        let mut schedule = schedule.clone();
+        for (fault, start) in schedule.faults.iter_mut().zip(&self.starts) {
+            if let Some(start) = start.as_ref().filter(|_| fault.ending != Ending::AfterRival) {
+                let is_cut =
+                    start.lasted.unwrap_or(self.end.saturating_sub(start.at)) < fault.duration;
+                fault.ending = if is_cut { Ending::Early } else { Ending::OnTime };
+            }
+        }
+        schedule
     }
 
     /// Returns the kinds of the faults that have started.

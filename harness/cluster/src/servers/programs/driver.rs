@@ -27,6 +27,7 @@ use crate::hosts::user_code::user_code;
 use crate::hosts::variables::variables;
 use crate::model::error::Result;
 use crate::model::naming::process_label;
+use crate::state::observer::observer;
 use crate::state::report::{fail, fail_as_inconclusive};
 use crate::state::{self, config, world};
 use harness_env::Env;
@@ -172,6 +173,12 @@ impl Execution<'_> {
                 contained.root(image, &mut machine, &self.hosts(env), &unit.host)?
             }
         };
+        // A host keeps its files when it gets a new address.
+        if unit.pod.is_none() && env.ip() != world().ip(&unit.host) {
+            root.find(Path::new("/etc/hosts"))
+                .into_iter()
+                .try_for_each(|file| std::fs::write(file, self.hosts(env)))?;
+        }
         let site = Site { env, machine, root };
         let (launch, _) = self.launch(&code, &site)?;
         let mut supervisor = Supervisor::start(world(), launch).map_err(io::Error::other)?;
@@ -216,9 +223,13 @@ impl Execution<'_> {
         {
             launch.env("KUBECONFIG", KUBECONFIG);
         }
+        // Java and Node have zones of their own, and open no file for one.
+        let mut zone = program.command.variable("TZ").map(|it| it.to_string_lossy().into_owned());
         for (name, value) in variables().of(unit) {
+            zone = if name == "TZ" { Some(value.clone()) } else { zone };
             launch.env(name, value);
         }
+        zone.into_iter().for_each(|zone| observer().note_zone(zone.trim_prefix(":")));
         launch.address(env.ip()).seed(env.rng("seed").bits());
         launch.busy_limit(config().cpu_limit).long_output();
         if matches!(purpose, Purpose::Output | Purpose::Exec) {

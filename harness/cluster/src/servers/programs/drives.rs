@@ -47,6 +47,9 @@ pub(crate) struct Programs {
     pub(super) requests: Requests,
     /// The hosts that have a program.
     pub(crate) hosts: RefCell<BTreeMap<String, Program>>,
+    pub(super) starts: RefCell<BTreeMap<String, Rc<watch::Sender<Start>>>>,
+    /// Those that are in a failover.
+    pub(super) switching: RefCell<BTreeSet<String>>,
     /// Those whose program is running.
     pub(super) servers: RefCell<BTreeMap<String, Weak<Interface>>>,
     /// By their host.
@@ -98,7 +101,10 @@ impl Programs {
         let is_new = drive.contents.borrow_mut().insert(content.id());
         let now = Duration::from_nanos(world().wall().0 as u64);
         if is_new {
-            content.add_to(&drive.machine, now - world().now())?;
+            // A run on another date reuses the disks.
+            let moved = config().start().0 - config().usual_start().0;
+            let start = world().wall().0 - world().now().as_nanos() as i64 - moved;
+            content.add_to(&drive.machine, Duration::from_nanos(start as u64))?;
         }
         // The test's own files come last, so that they replace prepared ones.
         self.drive(&directory)?;
@@ -106,6 +112,11 @@ impl Programs {
             unsimulated(|| drive.machine.disk.date_files(now));
         }
         Ok(drive)
+    }
+
+    /// Returns the disk of a host whose program has started.
+    pub(super) fn disk_of(&self, host: &str) -> Disk {
+        self.drives.borrow()[&Path::new("hosts").join(host)].machine.disk.clone()
     }
 
     fn new_drive(&self, directory: &Path) -> io::Result<Rc<Drive>> {

@@ -46,10 +46,7 @@ pub(super) fn is_running(host: &str) -> bool {
 }
 
 fn process_of(host: &str) -> Option<Process> {
-    let units = units().history();
-    let own =
-        units.values().filter(|unit| unit.host == host && unit.name == host && unit.pod.is_none());
-    own.map(|unit| unit.process()).find(Process::is_alive)
+    units().of_host(host).map(|unit| unit.process()).filter(Process::is_alive)
 }
 
 async fn send(host: &str, words: Vec<String>, sender: Sender) -> Result<String, String> {

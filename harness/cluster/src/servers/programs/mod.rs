@@ -7,7 +7,8 @@
 //!   `compose` starts many hosts.
 //! * `driver` executes a program once, and `policy` judges its output, its `assertions`, its `start` and its end.
 //! * `exec` passes commands, such as a pod's probes and hooks, to the driver of a running program.
-//! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database.
+//! * `postgres_setup` runs the SQL, the `migrations` and the commands that prepare a database, and `recipe`
+//!   promotes one or switches it over.
 //! * `drives` keeps the disks of a run, and `names` answers DNS queries.
 
 pub(crate) mod assertions;
@@ -31,6 +32,7 @@ mod policy;
 mod postgres;
 mod postgres_setup;
 mod program;
+pub(crate) mod recipe;
 mod redis;
 pub(crate) mod stack;
 mod start;

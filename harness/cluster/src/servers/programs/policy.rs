@@ -23,6 +23,7 @@ use crate::hosts::user_code::user_code;
 use crate::model::error::Result;
 use crate::model::outcome::Reason;
 use crate::state::disturbance::disturbance;
+use crate::state::observer::observer;
 use crate::state::report::{fail, fail_as_inconclusive, report};
 
 pub(super) struct Policy<'a> {
@@ -203,6 +204,7 @@ impl Owner for Policy<'_> {
                 "the failed sync has lost the unsynced writes of {owner} to {}",
                 path.display()
             )),
+            Incident::Zone(name) => observer().note_zone(&name),
             Incident::LostLines => user_code().has_lost_lines.set(true),
             Incident::LostBytes => fail_as_inconclusive(&format!(
                 "{name} on {owner} has printed more than 1 GiB at once; let it write to a file"

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use harness_programs::own_path;
+use harness_programs::{Spec, own_path};
 
 use super::postgres_setup::{self, Setup, Step};
+use super::recipe::{Recipe, Server};
 use super::{Program, percent_encode};
 
 const NOT_INSTALLED: &str = "PostgreSQL is not installed; install the Debian package `postgresql`, \
@@ -34,6 +35,19 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("unix_socket_directories", ""),
 ];
 
+/// Copies the primary once. The slot makes it keep its log while the replica is down.
+const REPLICA_SCRIPT: &str = r#"
+slot=$(printf %s "$(uname -n)" | tr -c a-z0-9 _)
+until [ -d postgres ]; do
+    rm -rf postgres.new
+    psql -XAtq "$@" -d postgres -o /dev/null -c "select pg_create_physical_replication_slot('$slot', true)
+        where not exists (select from pg_replication_slots where slot_name = '$slot')" &&
+        pg_basebackup "$@" -D postgres.new -R -S "$slot" -c fast --no-sync --no-manifest &&
+        sync && mv postgres.new postgres && sync || sleep 1
+done
+exec postgres -D /data/postgres
+"#;
+
 /// The installed PostgreSQL server, for [`Sim::program`](crate::Sim::program).
 ///
 /// `initdb`, the SQL and the migrations run once, and every run starts from a copy of the result.
@@ -53,6 +67,7 @@ pub struct Postgres {
     database: String,
     settings: BTreeMap<String, String>,
     steps: Vec<Step>,
+    primary: Option<String>,
 }
 
 impl Default for Postgres {
@@ -62,6 +77,7 @@ impl Default for Postgres {
             database: "postgres".to_owned(),
             settings: DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             steps: Vec::new(),
+            primary: None,
         }
     }
 }
@@ -129,10 +145,19 @@ impl Postgres {
         self
     }
 
+    /// Makes it a streaming replica of the `Postgres` on `host`, until [`Sim::promote`](crate::Sim::promote). It
+    /// copies that server at its first start, so give both the same settings. Its own SQL and migrations do not run.
+    pub fn replica_of(self, host: &str) -> Self {
+        Postgres { primary: Some(host.to_owned()), ..self }
+    }
+
     /// Returns the URL of the database when the server runs on `host`.
     pub fn url(&self, host: &str) -> String {
-        let port = self.settings.get("port").map_or(DEFAULT_PORT, String::as_str);
-        self.url_at(host, port)
+        self.url_at(host, self.port())
+    }
+
+    fn port(&self) -> &str {
+        self.settings.get("port").map_or(DEFAULT_PORT, String::as_str)
     }
 
     fn url_at(&self, host: &str, port: &str) -> String {
@@ -142,26 +167,57 @@ impl Postgres {
 
     fn program(&self) -> Result<Program, String> {
         let binaries = find_binaries().ok_or(NOT_INSTALLED)?;
-        let initdb = Program::new(binaries.join("initdb")).args(INITDB).args(["-U", &self.user]);
-        let setup = Setup {
-            binaries: &binaries,
-            user: &self.user,
-            database: &self.database,
-            url: self.url_at(postgres_setup::HOST, DEFAULT_PORT),
-            configuration: self.configuration(postgres_setup::uses_setting),
+        let server = match &self.primary {
+            Some(primary) => self.replica(&binaries, primary),
+            None => self.primary(&binaries)?,
         };
-        let server = Program::new(binaries.join("postgres"))
-            .args(["-D", "/data/postgres"])
-            .file("postgres.conf", self.configuration(|_| true))
-            .prepare(initdb.env("TZ", "UTC"))
-            .prepare(setup.program(&self.steps)?);
+        let psql = binaries.join("psql").display().to_string();
+        let client = [
+            &psql,
+            "-XAtq",
+            "-vON_ERROR_STOP=1",
+            "-h127.0.0.1",
+            "-p",
+            self.port(),
+            "-U",
+            &self.user,
+            "-dpostgres",
+        ];
+        let recipe = Recipe {
+            server: Server::Postgres,
+            client: client.map(str::to_owned).into(),
+            primary: self.primary.clone(),
+        };
         Ok(Program {
             // The server does not start after a kill between the creation of this file and its first write.
             stale_files: vec!["postgres/postmaster.pid".into()],
             // As in the official image. `SIGTERM` would wait for all clients to disconnect.
             stop_signal: Some(libc::SIGINT),
-            ..server
+            recipe: Some(recipe),
+            ..server.file("postgres.conf", self.configuration(|_| true))
         })
+    }
+
+    fn replica(&self, binaries: &Path, primary: &str) -> Program {
+        let arguments =
+            ["-c", REPLICA_SCRIPT, "replica", "-h", primary, "-p", self.port(), "-U", &self.user];
+        let shell = Program::new("/bin/sh").named("postgres").args(arguments);
+        let mut shell = shell.env("PATH", Spec::search_path(&binaries.join("psql")));
+        shell.command.needed.push(binaries.to_owned());
+        shell
+    }
+
+    fn primary(&self, binaries: &Path) -> Result<Program, String> {
+        let initdb = Program::new(binaries.join("initdb")).args(INITDB).args(["-U", &self.user]);
+        let setup = Setup {
+            binaries,
+            user: &self.user,
+            database: &self.database,
+            url: self.url_at(postgres_setup::HOST, DEFAULT_PORT),
+            configuration: self.configuration(postgres_setup::uses_setting),
+        };
+        let server = Program::new(binaries.join("postgres")).args(["-D", "/data/postgres"]);
+        Ok(server.prepare(initdb.env("TZ", "UTC")).prepare(setup.program(&self.steps)?))
     }
 
     fn configuration(&self, is_included: fn(&str) -> bool) -> String {

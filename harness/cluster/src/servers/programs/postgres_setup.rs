@@ -36,6 +36,11 @@ if [ "$PGDATABASE" != postgres ]; then createdb -h /dev/shm -- "$PGDATABASE"; fi
 sql() { psql -h /dev/shm -X -q -o /dev/null -v ON_ERROR_STOP=1 "$@"; }
 fail() { status=$?; printf '%s\n' "$1"; exit $status; }
 . "$0/steps"
+# Autovacuum would do this in every long run. It would leave the user's small tables alone, whose plans must not change.
+for database in template1 postgres "$PGDATABASE"; do
+    echo "select 'vacuum analyze ' || relid::regclass from pg_stat_sys_tables
+          where n_mod_since_analyze > 50 and schemaname <> 'pg_toast' \gexec" | sql -d "$database"
+done
 pg_ctl stop -s -D postgres
 rm -r "$0"
 "#;

@@ -5,6 +5,7 @@ use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use super::driver;
+use super::recipe::Recipe;
 use crate::model::error::Result;
 use harness_env::Env;
 use harness_programs::{Content, Spec};
@@ -43,6 +44,7 @@ pub struct Program {
     pub(super) stale_files: Vec<PathBuf>,
     /// Whether an administrator would cut the zeros that a power loss or a failed sync can leave off its log.
     pub(super) is_repaired: bool,
+    pub(super) recipe: Option<Recipe>,
     /// Why a recipe cannot run.
     pub(super) problem: Option<String>,
 }
@@ -64,6 +66,7 @@ impl Program {
             runs_forever: false,
             stale_files: Vec::new(),
             is_repaired: false,
+            recipe: None,
             problem: None,
         }
     }

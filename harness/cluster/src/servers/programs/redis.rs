@@ -1,8 +1,10 @@
 //! A recipe for the installed Redis server.
 
+use super::recipe::{Recipe, Server};
 use super::{Program, percent_encode};
 
 const SERVER: &str = "redis-server";
+const CLIENT: &str = "redis-cli";
 const NOT_INSTALLED: &str = "Redis is not installed; install the Debian package `redis-server`, or put `redis-server` on the PATH";
 const DEFAULT_PORT: &str = "6379";
 
@@ -21,6 +23,7 @@ const DEFAULT_PORT: &str = "6379";
 pub struct Redis {
     /// Some directives, such as `save` and `user`, can be repeated.
     settings: Vec<(String, String)>,
+    primary: Option<String>,
 }
 
 impl Redis {
@@ -30,7 +33,7 @@ impl Redis {
     }
 
     /// Adds a line to `redis.conf`. Spaces separate the words of the value, as in
-    /// `set("replicaof", "primary 6379")`, except in a password.
+    /// `set("save", "60 1")`, except in a password.
     ///
     /// # Panics
     /// If the name or the value contains a line break.
@@ -43,15 +46,40 @@ impl Redis {
         self
     }
 
+    /// Makes it a replica of the `Redis` on `host`, until [`Sim::promote`](crate::Sim::promote). Give both the same
+    /// port and password.
+    pub fn replica_of(self, host: &str) -> Self {
+        Redis { primary: Some(host.to_owned()), ..self }
+    }
+
     /// Returns the URL of the server when it runs on `host`.
     pub fn url(&self, host: &str) -> String {
         let password =
             self.get("requirepass").map(|password| format!(":{}@", percent_encode(password)));
-        format!(
-            "redis://{}{host}:{}",
-            password.unwrap_or_default(),
-            self.get("port").unwrap_or(DEFAULT_PORT)
-        )
+        format!("redis://{}{host}:{}", password.unwrap_or_default(), self.port())
+    }
+
+    fn port(&self) -> &str {
+        self.get("port").unwrap_or(DEFAULT_PORT)
+    }
+
+    fn recipe(&self) -> Recipe {
+        let (port, password) =
+            (self.port().to_owned(), self.get("requirepass").unwrap_or_default().to_owned());
+        let mut client = vec![CLIENT, "-p", &port];
+        client.extend(
+            (!password.is_empty())
+                .then_some(["--no-auth-warning", "-a", &password])
+                .into_iter()
+                .flatten(),
+        );
+        let by_setting =
+            self.get("replicaof").and_then(|it| it.split(' ').next()).map(str::to_owned);
+        Recipe {
+            client: client.into_iter().map(str::to_owned).collect(),
+            primary: self.primary.clone().or(by_setting),
+            server: Server::Redis { port, password },
+        }
     }
 
     fn get(&self, name: &str) -> Option<&str> {
@@ -60,7 +88,14 @@ impl Redis {
 
     fn configuration(&self) -> String {
         let mut text = "protected-mode no\n".to_owned();
-        for (name, value) in &self.settings {
+        let replication = self.primary.iter().flat_map(|host| {
+            let password = self.get("requirepass").unwrap_or_default();
+            [
+                ("replicaof".to_owned(), format!("{host} {}", self.port())),
+                ("masterauth".to_owned(), password.to_owned()),
+            ]
+        });
+        for (name, value) in replication.chain(self.settings.iter().cloned()) {
             if value.is_empty() || name == "requirepass" || name == "masterauth" {
                 text +=
                     &format!("{name} \"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\""));
@@ -77,7 +112,7 @@ impl From<&Redis> for Program {
         let server =
             Program::new(SERVER).arg("/data/redis.conf").file("redis.conf", redis.configuration());
         match server.command.find() {
-            Ok(_) => Program { is_repaired: true, ..server },
+            Ok(_) => Program { is_repaired: true, recipe: Some(redis.recipe()), ..server },
             Err(_) => Program::unavailable(SERVER, NOT_INSTALLED.to_owned()),
         }
     }

@@ -53,7 +53,7 @@ impl Scheduler {
 }
 
 /// Returns whether a number exists in the user namespace of a process.
-fn is_mapped(process: &Process, map: &str, id: u32) -> bool {
+fn is_mapped(process: &Process, map: &'static str, id: u32) -> bool {
     let has = |[first, _, count]: [u32; 3]| id.checked_sub(first).is_some_and(|it| it < count);
     process.id_ranges(map).into_iter().any(has)
 }

@@ -38,6 +38,7 @@ use crate::process::Process;
 pub(super) use aio::{AioRequest, AioWait};
 pub(super) use getrandom::Device;
 pub(super) use poll::Descriptors;
+pub(super) use read_write::events;
 pub(super) use socket::Direction;
 
 /// The units of the fraction in a `timespec` and in a `timeval`.

@@ -56,6 +56,7 @@ impl Scheduler {
             }
             _ => return Ok(CONTINUE),
         };
+        self.note_zone(index, &path);
         let steps = Vec::from_iter(path.split('/').filter(|it| !["", "."].contains(it)));
         let fd = if let ["dev", "urandom" | "random"] = steps[..] {
             self.open_device(index)?
@@ -326,7 +327,7 @@ fn revise_status(
     real: &str,
     is_reader: bool,
     groups: &[u32],
-    inner_id: impl Fn(&str, u32) -> u32,
+    inner_id: impl Fn(&'static str, u32) -> u32,
 ) -> String {
     let mut text = String::new();
     for (name, value) in real.lines().filter_map(|line| line.split_once(":\t")) {

@@ -181,7 +181,7 @@ impl Scheduler {
     }
 }
 
-pub(super) fn events(fd: &OwnedFd, wanted: PollFlags) -> PollFlags {
+pub(in crate::scheduler) fn events(fd: &OwnedFd, wanted: PollFlags) -> PollFlags {
     let mut fds = [PollFd::new(fd, wanted)];
     poll_now(&mut fds);
     fds[0].revents()

@@ -32,7 +32,7 @@ Manual: docs/search.md";
 /// The options of a stack or a suite that `--alone` has a use for.
 const ALSO_ALONE: [&str; 5] = ["alone", "env", "date", "busy-limit", "timeout"];
 /// The options that a replay has no use for.
-const ONLY_FOR_SEARCHES: [&str; 13] = [
+const ONLY_FOR_SEARCHES: [&str; 14] = [
     "accept",
     "artifacts",
     "faults",
@@ -41,6 +41,7 @@ const ONLY_FOR_SEARCHES: [&str; 13] = [
     "junit",
     "keep-going",
     "max-time",
+    "only-at",
     "pin",
     "replay",
     "schedules",
@@ -117,7 +118,7 @@ pub struct Settings {
     #[arg(long, value_name = "NAME", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
     pub allow_worker_crashes: Vec<String>,
-    /// The simulated date at which each run begins [default: 2027-01-01]
+    /// The simulated date at which each run begins [default: 2027-01-01, and special dates in a few runs]
     #[arg(long, value_name = "YYYY-MM-DD", help_heading = STACK)]
     pub date: Option<String>,
     /// Fail if a process uses this much CPU time without waiting [default: 1m]
@@ -167,7 +168,7 @@ pub struct Settings {
     /// End the search after this much real time, except to confirm a finding
     #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SEARCH)]
     pub max_time: Option<Time>,
-    /// Inject only these kinds of faults, such as `kill,lost-reply` [default: all except http-error]
+    /// Inject only these kinds of faults, such as `kill,lost-reply` [default: all except failover, new-address and http-error]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = SEARCH)]
     #[serde(deserialize_with = "list")]
     pub faults: Vec<String>,
@@ -183,6 +184,10 @@ pub struct Settings {
     #[arg(long, value_name = "NAME", help_heading = SEARCH)]
     #[serde(deserialize_with = "list")]
     pub spare: Vec<String>,
+    /// Inject faults only at the statements, requests and files whose names contain this, as in `update stock`
+    #[arg(long, value_name = "PATTERN", help_heading = SEARCH)]
+    #[serde(deserialize_with = "list")]
+    pub only_at: Vec<String>,
     /// Random seed [default: 0]
     #[arg(long, env = "ANATOMY_SEED", value_name = "N", value_parser = value_parsers::seed, help_heading = SEARCH)]
     pub seed: Option<u64>,

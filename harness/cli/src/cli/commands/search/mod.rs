@@ -131,7 +131,7 @@ impl Search<'_> {
         self.progress.lock().say(&format!("replaying {line}"));
         let mut kinds = kinds.to_vec();
         kinds.extend(Vec::from_iter(pin.kinds().into_iter().filter(|kind| !kinds.contains(kind))));
-        let searched = self.execute(plan, plan.builder.clone().schedule(&line), &kinds)?;
+        let searched = self.execute(plan, plan.builder.clone().schedule(&line), (&kinds, true))?;
         if self.settings.replay.is_some() {
             self.count(&searched);
         }
@@ -150,7 +150,7 @@ impl Search<'_> {
         if self.settings.keep_going || self.settings.accept || !self.accepted.is_empty() {
             builder = builder.keep_going();
         }
-        let searched = self.execute(plan, builder, kinds)?;
+        let searched = self.execute(plan, builder, (kinds, false))?;
         self.count(&searched);
         self.results.lock().problem = searched.failure.map(|report| self.convert(&report));
         Ok(())
@@ -160,10 +160,10 @@ impl Search<'_> {
         &self,
         plan: &Plan<'_>,
         mut builder: Builder,
-        kinds: &[Chaos],
+        (kinds, is_pinned): (&[Chaos], bool),
     ) -> Result<Searched, CliError> {
         let Settings { jobs, shard, artifacts, seed, max_time, .. } = self.settings;
-        if let Some(limit) = max_time {
+        if let Some(limit) = max_time.filter(|_| !is_pinned) {
             let spent = std::time::Duration::from_secs_f64(self.progress.lock().clock.seconds());
             builder = builder.real_time_limit(limit.0.saturating_sub(spent));
         }
@@ -287,6 +287,16 @@ impl Front for Search<'_> {
 
     fn status(&self, status: Status) {
         self.progress.lock().set(status);
+    }
+
+    fn failure(&self, run: usize, message: &str, schedule: &str) {
+        let text = format!(
+            "run {run} fails: {}\n  shrinking it; until then: {}\n",
+            reword(message),
+            self.args.replay(schedule)
+        );
+        self.progress.lock().clear();
+        output::print_message(&printable(&text));
     }
 
     fn finding(&self, report: Report) -> bool {

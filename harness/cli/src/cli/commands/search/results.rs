@@ -12,7 +12,7 @@ pub const FORMAT: Format = Format::new("result of anatomy search", 1);
 pub const SUITE: &str = "anatomy search";
 
 /// What the library calls things, and what the command does.
-const WORDING: [(&str, &str); 15] = [
+const WORDING: [(&str, &str); 16] = [
     ("the test returned an error: ", ""),
     ("the baseline fails without any injected fault: ", "without any fault, "),
     ("raise `budget` or ANATOMY_SCHEDULES", "raise --schedules"),
@@ -24,6 +24,7 @@ const WORDING: [(&str, &str); 15] = [
     ("the test passes without any one", "it passes without any one"),
     (" (set RUST_LOG for more)", " (--artifacts saves all)"),
     ("`real_time_limit`", "--max-time"),
+    ("`only_at`", "--only-at"),
     ("`cpu_limit`", "--busy-limit"),
     ("`allow_worker_crashes`", "--allow-worker-crashes"),
     ("`Suite::repeat`", "--repeat"),

@@ -155,6 +155,7 @@ impl<'a> Plan<'a> {
         suite =
             settings.recovery_time.iter().fold(suite, |suite, time| suite.recovery_time(time.0));
         suite = settings.timeout.iter().fold(suite, |suite, time| suite.timeout(time.0));
+        suite = settings.only_at.iter().fold(suite, |suite, pattern| suite.only_at(pattern));
         suite = suite.clients(settings.clients.unwrap_or(1));
         stack.check(if settings.plain { suite.plain() } else { suite }, kinds).await
     }

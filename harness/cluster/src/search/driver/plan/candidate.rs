@@ -8,24 +8,28 @@ use crate::search::shared::durations::{Choice, Durations};
 use crate::search::shared::points::{Class, Point};
 use crate::search::shared::trace::Trace;
 
-/// The schedules of a stage that fit its budget.
-pub(crate) struct Plan {
-    pub schedules: Vec<Schedule>,
-    /// One for each schedule.
-    pub origins: Vec<Origin>,
-    /// How many there were before the budget was applied.
-    pub candidates: usize,
+#[derive(Clone)]
+pub(crate) struct Planned {
+    pub schedule: Schedule,
+    pub origin: Origin,
+}
+
+impl From<Schedule> for Planned {
+    fn from(schedule: Schedule) -> Self {
+        Planned { schedule, origin: Origin::default() }
+    }
 }
 
 /// How a schedule got its last fault.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Origin {
     pub(super) cost: u32,
     /// The class of the fault's point.
     pub(super) class: Class,
 }
 
-/// A run with faults that passed.
+/// A run that has passed. Further faults are planned from its points.
+#[derive(Clone, Default)]
 pub(crate) struct Passed {
     pub schedule: Schedule,
     pub origin: Origin,
@@ -42,20 +46,10 @@ pub(super) struct Candidate<'a> {
     pub overlaps: bool,
 }
 
-/// Returns every fault at every point of `trace`, which is the run of `base`.
-pub(super) fn candidates<'a>(
-    base: &'a Schedule,
-    trace: &'a Trace,
-    durations: Durations,
-) -> Vec<Candidate<'a>> {
-    let mut all = Vec::new();
-    for point in &trace.points {
-        for choice in durations.choices(point, trace) {
-            let cost = point.rank.level + action_cost(choice.action, &point.moment);
-            all.push(Candidate { base, point, choice, cost, overlaps: false });
-        }
+impl Passed {
+    pub fn baseline(schedule: Schedule, trace: Trace) -> Self {
+        Passed { schedule, origin: Origin::default(), trace }
     }
-    all
 }
 
 /// Returns 0 if the exact moment matters for this action, and more the less it does.
@@ -78,45 +72,17 @@ pub(super) fn sort_by_cost(candidates: &mut [Candidate<'_>]) {
     candidates.sort_by_key(|candidate| candidate.cost);
 }
 
-impl Plan {
-    /// Removes the first schedules.
-    pub fn take(&mut self, count: usize) -> Plan {
-        let count = count.min(self.schedules.len());
-        let (schedules, origins) = (self.schedules.drain(..count), self.origins.drain(..count));
-        Plan { schedules: schedules.collect(), origins: origins.collect(), candidates: count }
-    }
-
-    /// Removes the cheapest candidates, and returns their schedules.
-    pub(super) fn cheapest(
-        candidates: &mut Vec<Candidate<'_>>,
-        budget: usize,
-        durations: Durations,
-    ) -> Plan {
-        sort_by_cost(candidates);
-        Plan::first(candidates, budget, durations)
-    }
-
-    /// Removes the first candidates, and returns their schedules.
-    pub(super) fn first(
-        candidates: &mut Vec<Candidate<'_>>,
-        budget: usize,
-        durations: Durations,
-    ) -> Plan {
-        let mut plan =
-            Plan { schedules: Vec::new(), origins: Vec::new(), candidates: candidates.len() };
-        for Candidate { base, point, choice, cost, .. } in
-            candidates.drain(..budget.min(plan.candidates))
-        {
-            let Choice { action, peer, duration, damage } = choice;
-            let mut schedule = base.clone();
-            // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave `Env::disk` to the seed.
-            let loses_all = action == Action::PowerOff && duration == durations.short;
-            schedule.damage = schedule.damage.or(damage).or(loses_all.then_some(Damage::All));
-            let fault = Fault::new(action, point.victim.clone(), point.moment.clone(), duration);
-            schedule.faults.push(Fault { peer: peer.cloned(), ..fault });
-            plan.schedules.push(schedule);
-            plan.origins.push(Origin { cost, class: point.rank.class });
-        }
-        plan
+impl Candidate<'_> {
+    pub fn plan(&self, durations: Durations) -> Planned {
+        let Candidate {
+            base, point, choice: Choice { action, peer, duration, damage }, cost, ..
+        } = *self;
+        let mut schedule = base.clone();
+        // All these runs share a seed, which could happen to spare unsynced writes. The longer outages leave `Env::disk` to the seed.
+        let loses_all = action == Action::PowerOff && duration == durations.short;
+        schedule.damage = schedule.damage.or(damage).or(loses_all.then_some(Damage::All));
+        let fault = Fault::new(action, point.victim.clone(), point.moment.clone(), duration);
+        schedule.faults.push(Fault { peer: peer.cloned(), ..fault });
+        Planned { schedule, origin: Origin { cost, class: point.rank.class } }
     }
 }

@@ -4,14 +4,15 @@
 //! alike, and a candidate costs more for each doubling of the earlier ones with its key.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::time::Duration;
 
-use super::candidate::{Candidate, Passed, Plan, action_cost, candidates, sort_by_cost};
+use super::candidate::{Candidate, Passed, action_cost, sort_by_cost};
 use crate::model::kinds::Action;
-use crate::model::schedule::{Fault, Moment};
+use crate::model::schedule::Moment;
 use crate::search::shared::counter::{Counter, log};
 use crate::search::shared::durations::{Choice, Durations};
-use crate::search::shared::points::Class;
+use crate::search::shared::points::{Class, Point};
 use crate::search::shared::trace::Trace;
 
 /// First faults of the same kind that have led to the same calls.
@@ -50,12 +51,11 @@ struct SameThird {
 
 /// Prefers second faults at calls that only the first fault has caused, such as retries and recovery
 /// code, and first faults that have met a rare condition. One crash loop at each call comes first.
-pub(crate) fn pairs(
+pub(super) fn pairs<'a>(
     baseline: &Trace,
-    singles: &[Passed],
+    singles: &'a [Rc<Passed>],
     durations: Durations,
-    budget: usize,
-) -> Plan {
+) -> Vec<Candidate<'a>> {
     let routine = classes(baseline);
     let mut recoveries = Counter::default();
     let mut same_pairs = Counter::default();
@@ -97,12 +97,13 @@ pub(crate) fn pairs(
     }
     spread_over_victims(&mut all);
     all.extend(crash_loops);
-    Plan::cheapest(&mut all, budget, durations)
+    sort_by_cost(&mut all);
+    all
 }
 
 /// Returns a cost for each run: 0 if it has met the rarest of the conditions that the baseline has not, and 2 more
 /// for each doubling of the runs that share its own rarest one.
-fn rarity_costs(baseline: &Trace, runs: &[Passed]) -> Vec<u32> {
+fn rarity_costs(baseline: &Trace, runs: &[Rc<Passed>]) -> Vec<u32> {
     let usual = BTreeSet::from_iter(baseline.observed.met());
     let mut meetings = Counter::default();
     runs.iter().flat_map(|run| run.trace.observed.met()).for_each(|name| _ = meetings.next(name));
@@ -139,13 +140,12 @@ fn spread_over_victims(pairs: &mut [Candidate<'_>]) {
 
 /// Adds a third fault at calls that only the pair has caused. It also repeats the second fault
 /// where its call comes up again, as in a crash loop.
-pub(crate) fn triples(
+pub(super) fn triples<'a>(
     baseline: &Trace,
-    singles: &[Passed],
-    pairs: &[Passed],
+    singles: &[Rc<Passed>],
+    pairs: &'a [Rc<Passed>],
     durations: Durations,
-    budget: usize,
-) -> Plan {
+) -> Vec<Candidate<'a>> {
     let mut known = classes(baseline);
     known.extend(singles.iter().flat_map(|single| classes(&single.trace)));
     // Three long outages in a row mostly test how long the test waits.
@@ -168,25 +168,35 @@ pub(crate) fn triples(
             }
         }
     }
-    Plan::cheapest(&mut all, budget, durations)
+    sort_by_cost(&mut all);
+    all
 }
 
 /// Returns the faults that could follow the last one of a run.
 fn successors(run: &Passed, durations: Durations) -> Vec<Candidate<'_>> {
-    let Some((last, Some(start))) = run.schedule.faults.last().zip(run.trace.starts.last()) else {
-        return Vec::new();
-    };
-    let mut all = candidates(&run.schedule, &run.trace, durations);
-    for next in &mut all {
-        next.overlaps = next.point.at < start.at + last.duration;
-    }
-    all.retain(|next| !doubles(next, last));
-    all
+    let points = run.trace.points.iter().filter(|point| !point.rank.is_repeat);
+    let all = points.flat_map(|point| {
+        durations.choices(point, &run.trace).into_iter().map(move |it| (point, it))
+    });
+    let plain =
+        all.filter(|(_, choice)| !choice.action.traits().needs_message && choice.damage.is_none());
+    let cost = |point: &Point, action| point.rank.level + action_cost(action, &point.moment);
+    plain
+        .filter_map(|(point, choice)| successor(run, point, choice, cost(point, choice.action)))
+        .collect()
 }
 
-/// A victim cannot have the same fault twice at once.
-fn doubles(next: &Candidate<'_>, last: &Fault) -> bool {
-    next.overlaps && next.point.victim == last.victim && next.choice.action == last.action
+/// Returns `None` if the victim would have the same fault twice at once.
+pub(super) fn successor<'a>(
+    run: &'a Passed,
+    point: &'a Point,
+    choice: Choice<'a>,
+    cost: u32,
+) -> Option<Candidate<'a>> {
+    let (last, start) = (run.schedule.faults.last()?, run.trace.starts.last()?.as_ref()?);
+    let overlaps = point.at < start.at + last.duration;
+    let doubles = overlaps && point.victim == last.victim && choice.action == last.action;
+    (!doubles).then_some(Candidate { base: &run.schedule, point, choice, cost, overlaps })
 }
 
 fn classes(trace: &Trace) -> BTreeSet<Class> {

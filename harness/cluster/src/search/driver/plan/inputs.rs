@@ -1,18 +1,13 @@
-//! Plans the runs with other inputs, and chooses those that get faults.
+//! Plans the runs with other inputs, and finds those that have behaved most differently.
 
 use std::collections::BTreeSet;
 
+use super::candidate::Passed;
 use crate::model::inputs::Inputs;
 use crate::model::schedule::Schedule;
 use crate::search::shared::counter::Counter;
 use crate::search::shared::points::Class;
 use crate::search::shared::trace::Trace;
-
-/// A run without faults that has passed. Faults are planned from its points.
-pub(crate) struct Baseline {
-    pub schedule: Schedule,
-    pub trace: Trace,
-}
 
 /// Something that a run has done, and another may not have.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +37,7 @@ pub(crate) fn with_seed(base: &Schedule, seed: u64) -> Schedule {
 
 /// Returns at most `count` runs. Each one adds the most to what the earlier ones have done: first the conditions of
 /// `sometimes`, and then anything else. The fewer runs have done something, the more it counts.
-pub(crate) fn most_different(runs: Vec<Baseline>, count: usize) -> Vec<Baseline> {
+pub(crate) fn most_different(runs: Vec<Passed>, count: usize) -> Vec<Passed> {
     let mut rest = Vec::from_iter(runs.into_iter().map(|run| (Behaviour::of(&run.trace), run)));
     let mut occurrences = Counter::default();
     rest.iter().flat_map(|(all, _)| all).for_each(|it| _ = occurrences.next(it.clone()));

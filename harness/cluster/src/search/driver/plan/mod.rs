@@ -23,19 +23,26 @@
 //!
 //! | module | plans |
 //! |---|---|
-//! | `inputs` | other inputs without faults, and which of those runs become baselines |
-//! | `singles` | one fault, from the baseline's points |
+//! | `planner` | the next round, from all of the following |
+//! | `places` | the first faults of each statement, request and file, also of those that only a fault has led to |
+//! | `inputs` | other inputs without faults |
+//! | `singles` | every other single fault |
 //! | `timeouts` | the same faults with durations that their runs suggest |
 //! | `combinations` | a second and a third fault, from the points of the runs that passed |
 //! | `stalls` | one stalled thread, from the points of runs that watch threads |
+//! | `dates` | runs in which the wall clock crosses a special moment |
 //! | `random` | schedules for other seeds, and variations without faults |
 
 mod candidate;
-pub(super) mod combinations;
+mod combinations;
+pub(super) mod dates;
 pub(super) mod inputs;
+mod places;
+mod planner;
 pub(super) mod random;
-pub(super) mod singles;
+mod singles;
 pub(super) mod stalls;
-pub(super) mod timeouts;
+mod timeouts;
 
-pub(super) use candidate::{Passed, Plan};
+pub(super) use candidate::Passed;
+pub(super) use planner::{Planner, Terms};

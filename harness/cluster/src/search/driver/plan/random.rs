@@ -34,6 +34,7 @@ pub(crate) fn schedule(
         // A quarter each moves to a later call of that kind, into the previous fault, or to any time. The baseline has
         // no point for the retries, recoveries and timers that those meet.
         let moment = match (rng.below(4), &point.moment) {
+            _ if baseline.is_narrowed => point.moment.clone(),
             (0, Moment::Call(nth, call)) => {
                 Moment::Call(nth + rng.below((*nth).into()) as u32, call.clone())
             }
@@ -51,13 +52,13 @@ pub(crate) fn schedule(
         let steps = (longest.as_millis() / short.as_millis()).max(1);
         let duration = short * (1 + rng.below(steps as u64) as u32);
         let duration = if is_instant(point, action) { Duration::ZERO } else { duration };
-        let peer = action.traits().peer_word.and_then(|_| rng.pick(&point.peers)).cloned();
+        let peer = point.peers_of(action).and_then(|peers| rng.pick(peers)).cloned();
         faults.push(Fault { peer, ..Fault::new(action, point.victim.clone(), moment, duration) });
     }
     let has_power_loss = faults.iter().any(|fault| fault.action == Action::PowerOff);
     // Half of them draw new inputs from their seed.
     let keeps_inputs = seed.is_multiple_of(2);
-    if let Some(beginning) = baseline.beginning
+    if let Some(beginning) = baseline.beginning.filter(|it| it.has_programs)
         && !seed.is_multiple_of(SEED_PERIOD)
     {
         let damage = rng.pick(&Damage::ALL).copied().filter(|_| has_power_loss);
@@ -71,6 +72,7 @@ pub(crate) fn schedule(
         splits_reads: rng.chance(0.3),
         yields_at_locks: rng.chance(0.5),
         watches_threads: false,
+        crossing: None,
         // The seed itself can choose each other damage.
         damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),
@@ -78,9 +80,8 @@ pub(crate) fn schedule(
     }
 }
 
-/// Runs without faults, but with split reads and extra yields. The first one has the baseline's seed.
-pub(crate) fn variations(base: &Schedule, seed: u64, count: usize) -> Vec<Schedule> {
-    let seeds = [base.seed].into_iter().chain((1..).map(|offset| Some(seed.wrapping_add(offset))));
-    let vary = |seed| Schedule { splits_reads: true, yields_at_locks: true, seed, ..base.clone() };
-    seeds.take(count).map(vary).collect()
+/// Returns a run without faults, but with split reads and extra yields. The first one has the baseline's seed.
+pub(crate) fn variation(base: &Schedule, seed: u64, index: usize) -> Schedule {
+    let seed = if index == 0 { base.seed } else { Some(seed.wrapping_add(index as u64)) };
+    Schedule { splits_reads: true, yields_at_locks: true, seed, ..base.clone() }
 }

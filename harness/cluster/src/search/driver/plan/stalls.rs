@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::model::kinds::Action;
-use crate::model::schedule::{Fault, Schedule};
-use crate::search::shared::durations::{Durations, is_instant, whole_millis};
+use crate::model::schedule::{Ending, Fault, Schedule};
+use crate::search::driver::part::Part;
+use crate::search::shared::durations::{Durations, is_instant};
 use crate::search::shared::points::Class;
 use crate::search::shared::stalls::StallPoint;
 use crate::search::shared::trace::Trace;
@@ -14,8 +15,9 @@ use crate::search::shared::trace::Trace;
 const FIRST_FAULTS: [Action; 4] = [Action::Reset, Action::Kill, Action::LoseReply, Action::Isolate];
 
 /// The stalls that have not run yet.
-pub(crate) struct Unplanned {
+pub(in crate::search::driver) struct Unplanned {
     durations: Durations,
+    part: Part,
     /// Whether no other kind of fault wants the runs.
     has_spare_runs: bool,
     known: BTreeSet<Class>,
@@ -25,9 +27,10 @@ pub(crate) struct Unplanned {
 }
 
 impl Unplanned {
-    pub fn new(durations: Durations, has_spare_runs: bool) -> Self {
+    pub fn new(durations: Durations, part: Part, has_spare_runs: bool) -> Self {
         Unplanned {
             durations,
+            part,
             has_spare_runs,
             known: BTreeSet::new(),
             schedules: Vec::new(),
@@ -44,17 +47,15 @@ impl Unplanned {
             points.iter().filter(is_wanted)
         {
             // Most races need a rival that finishes its work, but some need one that is in the middle of it.
-            let whole = (self.durations.overtaking(rival.unwrap_or_default()), *cost);
-            let partial = rival.map(|gap| (whole_millis(gap) + Duration::from_millis(1), cost + 1));
-            for (duration, cost) in [whole].into_iter().chain(partial.filter(|it| it.0 < whole.0)) {
+            let duration = self.durations.overtaking(rival.unwrap_or_default());
+            let stall = Fault::new(Action::Stall, victim.clone(), moment.clone(), duration);
+            let partial = rival.map(|_| (Ending::AfterRival, cost + 1));
+            for (ending, cost) in [(Ending::OnTime, *cost)].into_iter().chain(partial) {
                 let mut schedule = Schedule { watches_threads: false, ..base.clone() };
-                schedule.faults.push(Fault::new(
-                    Action::Stall,
-                    victim.clone(),
-                    moment.clone(),
-                    duration,
-                ));
-                self.schedules.push(((!is_promising, cost), schedule));
+                schedule.faults.push(Fault { ending, ..stall.clone() });
+                if self.part.has(&schedule) {
+                    self.schedules.push(((!is_promising, cost), schedule));
+                }
                 self.candidates += 1;
             }
         }

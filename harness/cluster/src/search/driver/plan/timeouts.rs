@@ -3,33 +3,30 @@
 //! A long fault shows when the programs react. If a deadline fires after 2 s and the database gives up after 30 s, a
 //! fault of 3 s leads to a state that neither the short nor the long one reaches.
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use super::candidate::{Origin, Passed, Plan};
+use super::candidate::{Origin, Passed, Planned};
 use crate::search::shared::counter::{Counter, log};
 use crate::search::shared::durations::Durations;
 
 /// Repeats the long faults among `singles` with other durations.
-pub(crate) fn between(singles: &[Passed], durations: Durations, budget: usize) -> Plan {
+pub(super) fn between(singles: &[Rc<Passed>], durations: Durations) -> Vec<Planned> {
     let mut alike = Counter::default();
     let mut all = Vec::new();
-    for Passed { schedule, origin, trace } in singles {
+    for Passed { schedule, origin, trace } in singles.iter().map(Rc::as_ref) {
         let [fault] = &schedule.faults[..] else { panic!("a single has one fault") };
         for duration in
             gaps(&trace.reactions, durations).filter(|_| fault.duration == durations.long)
         {
             let mut schedule = schedule.clone();
             schedule.faults[0].duration = duration;
-            if singles.iter().all(|single| single.schedule != schedule) {
-                let cost = origin.cost + log(alike.next((fault.action, &fault.victim, duration)));
-                all.push((schedule, Origin { cost, ..*origin }));
-            }
+            let cost = origin.cost + log(alike.next((fault.action, &fault.victim, duration)));
+            all.push(Planned { schedule, origin: Origin { cost, ..*origin } });
         }
     }
-    all.sort_by_key(|(_, origin)| origin.cost);
-    let candidates = all.len();
-    let (schedules, origins) = all.into_iter().take(budget).unzip();
-    Plan { schedules, origins, candidates }
+    all.sort_by_key(|planned| planned.origin.cost);
+    all
 }
 
 /// Returns the first round duration between each reaction and the next.

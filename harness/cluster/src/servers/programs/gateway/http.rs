@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::relay::relay;
 use super::{Destination, Gateway, spawn};
-use crate::model::message::hide;
+use crate::model::message::{hide, without_ids};
 use crate::state::disturbance::{Lasting, disturbance};
 use crate::state::report::report;
 use crate::state::world;
@@ -87,7 +87,7 @@ impl Proxy {
         }
         let mut request = Request::from_parts(head, Full::new(body));
         let upgrade = hyper::upgrade::on(&mut request);
-        let began = world().now() - self.waited.take();
+        let (began, _waiting) = (world().now() - self.waited.take(), self.gateway.log.wait());
         let (index, entry) =
             self.gateway.log.request(began, label(&request), !request.method().is_safe());
         let script =
@@ -225,10 +225,7 @@ fn is_error(status: StatusCode, body: &[u8]) -> bool {
 
 /// Returns a pattern for the request, without the IDs in its path.
 fn label<B>(request: &Request<B>) -> String {
-    let is_version = |part: &str| part.strip_prefix('v').is_some_and(|it| it.len() == 1);
-    let is_id = |part: &str| part.contains(|it: char| it.is_ascii_digit()) && !is_version(part);
-    let parts = request.uri().path().split('/').map(|part| if is_id(part) { "*" } else { part });
-    hide(&format!("{} {}", request.method(), Vec::from_iter(parts).join("/")))
+    hide(&without_ids(&format!("{} {}", request.method(), request.uri().path())))
 }
 
 #[test]

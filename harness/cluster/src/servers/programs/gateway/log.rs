@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use super::Destination;
 use crate::model::suite::{Exchange, Pass};
 use crate::state::disturbance::disturbance;
@@ -13,6 +15,17 @@ use crate::state::{self, world};
 pub(super) struct Log {
     exchanges: RefCell<Vec<Rc<Entry<Exchange>>>>,
     connections: RefCell<Vec<Rc<Entry<Connection>>>>,
+    /// The number of answers that the command waits for.
+    pub waits: watch::Sender<usize>,
+}
+
+/// One of [`Log::waits`], until it is dropped.
+pub(super) struct Waiting(watch::Sender<usize>);
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
 }
 
 pub(super) struct Connection {
@@ -52,6 +65,11 @@ impl<T> Drop for Open<T> {
 }
 
 impl Log {
+    pub fn wait(&self) -> Waiting {
+        self.waits.send_modify(|count| *count += 1);
+        Waiting(self.waits.clone())
+    }
+
     /// Also returns its position. It is an error until it is answered.
     pub fn request(
         &self,

@@ -28,6 +28,7 @@ use super::drives::programs;
 use super::stack::listeners_of;
 use crate::hosts::clients;
 use crate::hosts::launch::{erase, start_host};
+use crate::hosts::machines::machines;
 use crate::model::error::Result;
 use crate::model::suite::{Pass, Role};
 use crate::state::disturbance::{Disturbance, disturbance};
@@ -77,6 +78,12 @@ impl Rules {
 pub(crate) struct Destination {
     pub name: String,
     pub address: SocketAddr,
+}
+
+impl Destination {
+    fn current_address(&self) -> SocketAddr {
+        SocketAddr::new(machines().follow(self.address.ip()), self.address.port())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -176,7 +183,11 @@ impl Gateway {
         if to.ip().is_loopback() || to.ip() == own {
             return None;
         }
-        let port = self.destinations.iter().find(|(_, it)| it.address == to).map(|(port, _)| *port);
+        let port = self
+            .destinations
+            .iter()
+            .find(|(_, it)| it.current_address() == to)
+            .map(|(port, _)| *port);
         if port.is_none() {
             let to = Destination { name: to.to_string(), address: to };
             // Nothing tells when it ends.
@@ -239,7 +250,7 @@ impl Gateway {
     /// Whatever has not arrived is safe to repeat.
     async fn connect(&self, to: &Destination) -> io::Result<TcpStream> {
         let entry = self.log.connection(to, Some("has not been accepted"));
-        let mut repeats = 0;
+        let (mut repeats, _waiting) = (0, self.log.wait());
         loop {
             match self.in_time(connect(to)).await {
                 Err(_) if self.wait_to_repeat(repeats).await => repeats += 1,
@@ -277,6 +288,6 @@ impl Gateway {
 }
 
 async fn connect(to: &Destination) -> io::Result<TcpStream> {
-    let server = TcpStream::connect(to.address).await?;
+    let server = TcpStream::connect(to.current_address()).await?;
     server.set_nodelay(true).map(|()| server)
 }

@@ -1,8 +1,8 @@
 //! The clock of a suite, which a fault must not make run out of time.
 //!
-//! It all but stops while its gateway holds it back, and from the start of a fault until the services have had their
-//! time to recover. If it stopped entirely, a runtime's timer of one millisecond would keep the suite from sending any
-//! request during a fault.
+//! From the start of a fault until the services have had their time to recover, it stops while the suite waits for an
+//! answer, as it does while the gateway holds the suite back. In between it creeps: if it stopped then too, a runtime's
+//! timer of one millisecond would keep the suite from sending any request during a fault.
 
 use std::time::Duration;
 
@@ -15,10 +15,13 @@ use crate::state::config;
 use crate::state::disturbance::{Disturbance, disturbance};
 
 const SLOWDOWN: u32 = 1000;
+/// It stands for the end of a wait that has none yet.
+const FAR: Duration = Duration::from_hours(365 * 24);
 
 pub(crate) struct Pace {
     faults: watch::Receiver<Disturbance>,
     gate: watch::Receiver<Gate>,
+    waits: watch::Receiver<usize>,
     rules: super::Rules,
     is_under_faults: bool,
     lag: Lag,
@@ -31,18 +34,24 @@ struct Lag {
     at: Duration,
     lost: Duration,
     slow_until: Duration,
+    /// Whether it stands still until then.
+    is_stopped: bool,
 }
 
 impl Lag {
     fn advance(&mut self, now: Duration) {
         let slow = now.min(self.slow_until).saturating_sub(self.at);
-        self.lost += slow - slow / SLOWDOWN;
+        self.lost += if self.is_stopped { slow } else { slow - slow / SLOWDOWN };
         self.at = now;
     }
 
     fn time_for(&self, wait: Duration) -> Duration {
         let slow = self.slow_until.saturating_sub(self.at);
-        if wait <= slow / SLOWDOWN { wait * SLOWDOWN } else { slow + (wait - slow / SLOWDOWN) }
+        match () {
+            () if self.is_stopped && !wait.is_zero() => slow.min(FAR).saturating_add(wait),
+            () if wait <= slow / SLOWDOWN => wait * SLOWDOWN,
+            () => slow + (wait - slow / SLOWDOWN),
+        }
     }
 }
 
@@ -52,6 +61,7 @@ impl Pace {
         (!gateway.rules.is_plain).then(|| Pace {
             faults: disturbance().subscribe(),
             gate: gateway.gate.subscribe(),
+            waits: gateway.log.waits.subscribe(),
             rules: gateway.rules.clone(),
             is_under_faults: gateway.copy.is_some(),
             lag: Lag::default(),
@@ -62,8 +72,9 @@ impl Pace {
     pub fn read(&mut self, clock: Clock) -> Clock {
         self.lag.advance(clock.elapsed);
         let calm = self.faults.borrow_and_update().calm_at(self.rules.patience());
-        self.lag.slow_until =
-            if *self.gate.borrow_and_update() == Gate::Called { Duration::MAX } else { calm };
+        let is_held = *self.gate.borrow_and_update() == Gate::Called;
+        self.lag.slow_until = if is_held { Duration::MAX } else { calm };
+        self.lag.is_stopped = *self.waits.borrow_and_update() > 0 || is_held;
         let has_slow_wall = self.is_under_faults && matches!(config().guidance.role, Role::Patient);
         let wall = if has_slow_wall { clock.wall - self.lag.lost } else { clock.wall };
         Clock { elapsed: clock.elapsed - self.lag.lost, wall }
@@ -79,6 +90,7 @@ impl Pace {
             biased;
             Ok(()) = self.faults.changed() => {}
             Ok(()) = self.gate.changed() => {}
+            Ok(()) = self.waits.changed(), if self.lag.slow_until > self.lag.at => {}
             else => std::future::pending().await,
         }
     }
@@ -90,9 +102,18 @@ fn timer_is_due_after_the_time_that_it_was_given() {
     for (wait, expected) in
         [(millis(1), secs(1)), (millis(60), secs(60)), (secs(3), millis(62_940))]
     {
-        let mut lag = Lag { at: secs(5), lost: secs(0), slow_until: secs(65) };
+        let mut lag = Lag { at: secs(5), lost: secs(0), slow_until: secs(65), is_stopped: false };
         assert_eq!(lag.time_for(wait), expected);
         lag.advance(secs(5) + expected);
         assert_eq!(lag.at - lag.lost, secs(5) + wait);
     }
+}
+
+#[test]
+fn stopped_clock_uses_up_no_timer() {
+    let secs = Duration::from_secs;
+    let mut lag = Lag { at: secs(5), lost: secs(0), slow_until: secs(65), is_stopped: true };
+    assert_eq!(lag.time_for(Duration::from_millis(1)), Duration::from_millis(60_001));
+    lag.advance(secs(65));
+    assert_eq!(lag.at - lag.lost, secs(5));
 }

@@ -55,6 +55,7 @@ pub(super) async fn relay(
         let mut asked = asked.subscribe();
         loop {
             _ = asked.wait_for(|it| *it).await;
+            let _waiting = gateway.log.wait();
             if tokio::time::timeout(GOODBYE, asked.wait_for(|it| !it)).await.is_err() {
                 entry.update(|it| it.awaited = Some("has got no answer"));
                 _ = asked.wait_for(|it| !it).await;
