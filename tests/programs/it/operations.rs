@@ -57,9 +57,8 @@ fn redis_replica_follows_and_stays_promoted() {
     sim().run(async |sim| {
         let server = crate::redis::server("always").set("requirepass", "a.b");
         sim.program("primary", &server).await;
-        sim.program("standby", server.replica_of("primary")).await;
         increment(":a.b@primary").await?;
-        sleep(secs(10)).await;
+        sim.program("standby", server.replica_of("primary")).await;
         assert_contains(increment(":a.b@standby").await.unwrap_err().message(), "read only");
         sim.promote("standby").await?;
         assert_eq!(increment(":a.b@standby").await?, 2);
@@ -78,7 +77,7 @@ fn promotion_needs_a_running_server() {
             sim.promote("api").await.unwrap_err().message(),
             "neither `Postgres` nor `Redis`",
         );
-        sim.program("cache", Redis::new().replica_of("api")).await;
+        sim.program("cache", Redis::new()).await;
         sim.kill("cache");
         assert_contains(sim.promote("cache").await.unwrap_err().message(), "cache");
         Ok(())
@@ -104,9 +103,19 @@ fn postgres_fails_over_after_its_open_write_and_keeps_readers() {
         old.batch_execute("commit").await?;
         await_failover(sim).await;
         assert_eq!(old.query_one("select count(*) from orders", &[]).await?.get::<_, i64>(0), 1);
-        for write in ["delete from orders", "begin read write; delete from orders"] {
-            let error = old.batch_execute(write).await.unwrap_err();
-            assert_eq!(error.code().map(|it| it.code()), Some("25006"), "{error:?}");
+        for write in [
+            "DELETE from orders",
+            "INSERT into orders default values",
+            "UPDATE orders set id = 2",
+            "TRUNCATE orders",
+        ] {
+            for start in ["", "begin read write;"] {
+                let error = old.batch_execute(&format!("{start}{write}")).await.unwrap_err();
+                let message = error.as_db_error().ok_or("it is no reply")?.message();
+                assert_contains(message, write.split(' ').next().unwrap());
+                assert_contains(message, "in a read-only transaction");
+                old.batch_execute("rollback").await?;
+            }
         }
         order(None).await?;
         sim.power_off("db");

@@ -10,6 +10,7 @@ use super::places::{Key, Scoped};
 use crate::hosts::places::place_of;
 use crate::hosts::target::Target;
 use crate::state::conversations::Transfer;
+use crate::state::observer::observer;
 use crate::state::report::{Effect, EntryId, Shown, report};
 use crate::state::{self, world};
 
@@ -42,9 +43,15 @@ impl ActiveFault {
         let faults = faults();
         let is_chaos = matches!(faults.active.borrow().get(&self.entry), Some(Lasting::Chaos(_)));
         assert!(is_chaos, "only a `chaos` call can be narrowed, until it ends");
+        observer().evaluate(aim_condition(pattern), false);
         faults.aims.borrow_mut().entry(self.entry).or_default().push(pattern.to_owned());
         self
     }
+}
+
+/// A search fails if no run meets this, so a misspelt pattern cannot remove coverage.
+fn aim_condition(pattern: &str) -> String {
+    format!("a statement, request or file matches {pattern:?}")
 }
 
 pub(crate) struct Faults {
@@ -88,8 +95,11 @@ impl Faults {
 
     /// Returns whether a `chaos` call may start a fault at a call, or without one.
     pub fn aims_at(&self, chaos: EntryId, call: Option<&Transfer>) -> bool {
-        let is_meant =
-            |patterns: &Vec<_>| call.and_then(place_of).is_some_and(|it| it.matches(patterns));
+        let is_meant = |patterns: &Vec<String>| {
+            let Some(place) = call.and_then(place_of) else { return false };
+            let matches = patterns.iter().filter(|pattern| place.matches(pattern));
+            matches.map(|pattern| observer().evaluate(aim_condition(pattern), true)).count() > 0
+        };
         self.aims.borrow().get(&chaos).is_none_or(is_meant)
     }
 

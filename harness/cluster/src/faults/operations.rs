@@ -77,8 +77,9 @@ impl Operations {
     }
 
     pub async fn finish(&self) {
-        let all = self.all.borrow().clone();
-        for operation in all {
+        // An operation can add further ones.
+        for index in 0.. {
+            let Some(operation) = self.all.borrow().get(index).cloned() else { break };
             operation.await;
         }
     }

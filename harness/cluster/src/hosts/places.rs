@@ -18,6 +18,8 @@ pub(crate) fn place_of(Transfer { event, request, .. }: &Transfer) -> Option<Pla
             (PlaceKind::File, event.process, without_ids(&directory().shorten(file.as_ref()?)))
         }
     };
-    let owner = units().of(owner).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
-    Some(Place { kind, name: format!("{owner}: {text}") })
+    let name = |process| units().of(process).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone());
+    // After a failover, the old server replicates the new one.
+    let is_internal = event.message.as_ref().is_some_and(|it| name(it.peer) == name(event.process));
+    (!is_internal).then(|| Place { kind, name: format!("{}: {text}", name(owner)) })
 }

@@ -17,12 +17,9 @@ pub(crate) enum PlaceKind {
 }
 
 impl Place {
-    /// Returns whether its name has one of these parts, in any case. A `*` stands for any text.
-    pub fn matches(&self, patterns: &[String]) -> bool {
-        let name = self.name.to_lowercase();
-        let matches = |it: &String| {
-            harness_env::pattern::matches_pattern(&format!("*{}*", it.to_lowercase()), &name)
-        };
-        patterns.iter().any(matches)
+    /// Returns whether its name has this part, in any case. A `*` stands for any text.
+    pub fn matches(&self, pattern: &str) -> bool {
+        let pattern = format!("*{}*", pattern.to_lowercase());
+        harness_env::pattern::matches_pattern(&pattern, &self.name.to_lowercase())
     }
 }

@@ -60,6 +60,30 @@ fn operation_runs_once_whatever_starts_it() {
 }
 
 #[test]
+fn operation_that_another_adds_runs_too() {
+    let run = sim().schedule("no faults").try_run(async |sim| {
+        sim.meanwhile("outer", async move || {
+            sim.meanwhile("inner", async || Err("it has run".into()));
+            Ok(())
+        });
+        Ok(())
+    });
+    assert!(run.unwrap_err().message.contains("it has run"));
+}
+
+#[test]
+fn operation_does_not_excuse_chaos_without_an_effect() {
+    let search = sim().budget(10).try_search(async |sim| {
+        sim.host("api", echo);
+        sim.chaos("api", &[Chaos::FullDisk]);
+        sim.meanwhile("upgrade", async || Ok(()));
+        retry("api", "ping").await;
+        Ok(())
+    });
+    assert!(search.unwrap_err().message.contains("no fault that had an effect"));
+}
+
+#[test]
 fn error_of_an_operation_fails_the_test() {
     let run = sim().try_run(async |sim| {
         sim.meanwhile("upgrade", async || Err("no such version".into()));

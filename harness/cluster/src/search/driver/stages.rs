@@ -218,7 +218,9 @@ impl Searcher<'_> {
             }
         });
         let unmet = summary.tally.unmet().filter(|_| self.task.shard.is_none()).map(never_met);
-        let failure = summary.tally.no_success().or(harmless).or(unmet);
+        // A pattern that matches nothing explains why no fault had an effect.
+        let failure = if first.trace.is_narrowed { unmet.or(harmless) } else { harmless.or(unmet) };
+        let failure = summary.tally.no_success().or(failure);
         self.report(Kind::Unusable, base, failure, &first)
     }
 
@@ -361,7 +363,8 @@ impl Searcher<'_> {
             summary.untried.remove(allowance);
         }
         for start in trial.trace.starts.iter().flatten().filter(|start| start.has_effect) {
-            self.has_injected = true;
+            // An operation is of no kind, and counts only in a test without chaos.
+            self.has_injected |= !start.allowances.is_empty() || trial.trace.allowances.is_empty();
             summary.ineffective.retain(|allowance| !start.allowances.contains(allowance));
         }
         for warning in &trial.warnings {

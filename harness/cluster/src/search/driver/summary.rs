@@ -32,7 +32,9 @@ pub struct Search {
     pub(super) baseline: Counts,
     pub(super) places: Places,
     pub(super) variations: usize,
-    pub(super) dates: usize,
+    pub(super) dates: Coverage,
+    /// Those of the operations.
+    pub(super) orders: Coverage,
     /// The crossings after which the test also fails on ordinary days.
     pub(super) expired: BTreeSet<String>,
     pub(super) singles: Coverage,
@@ -116,8 +118,11 @@ impl Search {
         }
         text +=
             &format!("\n  without faults, but with split reads and in other orders: {variations}");
-        if self.dates > 0 {
+        if self.dates.candidates > 0 {
             text += &format!("; across midnight and other dates: {}", self.dates);
+        }
+        if self.orders.candidates > 0 {
+            text += &format!("\n  orders of the operations: {}", self.orders);
         }
         if !self.stall_kinds.is_empty() {
             let describe = |(victim, kinds): (_, &BTreeSet<String>)| {

@@ -37,7 +37,10 @@ const GUARDS: &str = "
     create schema anatomy_failover;
     create function anatomy_failover.refuse() returns trigger language plpgsql as $$ begin
         set transaction read only;
-        execute format('delete from %s where false', tg_relid::regclass);
+        execute format(case tg_op when 'INSERT' then 'insert into %s default values'
+                                  when 'UPDATE' then 'update %s set %I = default'
+                                  when 'DELETE' then 'delete from %s' else 'truncate %s' end, tg_relid::regclass,
+                       (select min(attname::text) from pg_attribute where attrelid = tg_relid and attnum > 0 and not attisdropped));
     end $$;
     do $$ declare name regclass; begin
         for name in select oid from pg_class where relkind in ('r', 'p') and relpersistence <> 't' and oid >= 16384 loop

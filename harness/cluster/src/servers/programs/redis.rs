@@ -6,6 +6,7 @@ use super::{Program, percent_encode};
 const SERVER: &str = "redis-server";
 const CLIENT: &str = "redis-cli";
 const NOT_INSTALLED: &str = "Redis is not installed; install the Debian package `redis-server`, or put `redis-server` on the PATH";
+const SYNCHRONIZED: &str = "MASTER <-> REPLICA sync: Finished with success";
 const DEFAULT_PORT: &str = "6379";
 
 /// The installed Redis server, for [`Sim::program`](crate::Sim::program).
@@ -47,7 +48,7 @@ impl Redis {
     }
 
     /// Makes it a replica of the `Redis` on `host`, until [`Sim::promote`](crate::Sim::promote). Give both the same
-    /// port and password.
+    /// port and password. It is ready when it has copied that server.
     pub fn replica_of(self, host: &str) -> Self {
         Redis { primary: Some(host.to_owned()), ..self }
     }
@@ -111,6 +112,8 @@ impl From<&Redis> for Program {
     fn from(redis: &Redis) -> Self {
         let server =
             Program::new(SERVER).arg("/data/redis.conf").file("redis.conf", redis.configuration());
+        // A replica listens long before it has the data.
+        let server = if redis.primary.is_some() { server.ready_line(SYNCHRONIZED) } else { server };
         match server.command.find() {
             Ok(_) => Program { is_repaired: true, recipe: Some(redis.recipe()), ..server },
             Err(_) => Program::unavailable(SERVER, NOT_INSTALLED.to_owned()),

@@ -26,11 +26,12 @@ pub(crate) fn crossings(Passed { schedule, trace, .. }: &Passed) -> Vec<Schedule
         day.to_zoned_datetime(zone.clone()).expect("it is a valid day").timestamp()
     };
     let mut moments = vec![midnight(NEW_YEAR, &TimeZone::UTC)];
-    let zones = trace
-        .observed
-        .zones
-        .iter()
-        .filter_map(|name| TimeZone::get(name.trim_prefix("posix/")).ok());
+    // In-process hosts have the zone of this process.
+    let names = trace.observed.zones.iter().cloned().chain(std::env::var("TZ"));
+    let zones = names.filter_map(|name| {
+        let name = name.trim_prefix(":").trim_prefix("posix/");
+        TimeZone::get(name).or_else(|_| TimeZone::posix(name)).ok()
+    });
     let is_utc = |zone: &TimeZone| {
         midnight(NEW_YEAR, zone) == moments[0] && changes(zone, moments[0]).next().is_none()
     };
@@ -93,4 +94,11 @@ fn loaded_zone_adds_its_changes_and_its_midnight() {
         "2027-12-31T23:00:00Z",
     ];
     assert_eq!(lines[..5], expected.map(|moment| format!("reach {moment} after 1ms")));
+}
+
+#[test]
+fn zone_can_be_a_posix_rule() {
+    let mut run = Passed::default();
+    run.trace.observed.zones = vec!["CET-1CEST,M3.5.0,M10.5.0/3".to_owned()];
+    assert_eq!(crossings(&run)[2].one_line(), "reach 2027-10-31T01:00:00Z after 1ms");
 }

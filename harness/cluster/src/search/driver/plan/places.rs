@@ -27,6 +27,8 @@ pub(super) enum Angle {
     Crash,
     Hold,
     PowerLoss(Option<Damage>),
+    /// The request arrives after its sender's timeouts and leases have expired.
+    LongHold,
     /// Any other action, with the name of its operation.
     Other(Action, Option<String>),
 }
@@ -107,6 +109,15 @@ fn wishes<'a>(spot: &Spot, choices: &[Choice<'a>]) -> Vec<Wish<'a>> {
             wish(other(FailDisk), 2, 0, &[FailDisk]);
         }
         Step::Synced => wish(Angle::PowerLoss(None), 3, 0, &[PowerOff, Kill]),
+    }
+    if (spot.step, spot.effect) == (Step::Sent, Effect::Commit) {
+        let longest = choices.iter().filter(|it| it.action == Hold).max_by_key(|it| it.duration);
+        all.extend(longest.map(|&choice| Wish {
+            angle: Angle::LongHold,
+            cost: 3,
+            preference: 0,
+            choice,
+        }));
     }
     for &choice in
         choices.iter().filter(|it| it.action == Begin && spot.place.kind != PlaceKind::File)

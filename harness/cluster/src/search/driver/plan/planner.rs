@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::candidate::{Candidate, Passed, Planned, action_cost};
+use super::candidate::{Candidate, Origin, Passed, Planned, action_cost};
 use super::places::{Angle, Cover, Key, Wish, for_each_wish};
 use super::singles::Singles;
 use super::{combinations, dates, inputs, random, timeouts};
@@ -12,7 +12,7 @@ use crate::model::place::Place;
 use crate::model::schedule::{Fault, Schedule};
 use crate::search::driver::part::Part;
 use crate::search::driver::shares::Stage;
-use crate::search::shared::counter::Counter;
+use crate::search::shared::counter::{Counter, log};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::points::hash;
 use crate::search::shared::trace::Trace;
@@ -28,6 +28,7 @@ const THIRD_FAULT_COST: u32 = 2;
 const FAULTS_MAX: usize = 3;
 /// Five operations have 120 orders.
 const ORDERS_MAX: usize = 120;
+const FIRST_ORDERS: u32 = 6;
 /// Pairs and triples are planned again after this many runs, or as many as they have had.
 const BATCH_MIN: usize = 12;
 
@@ -62,6 +63,9 @@ pub(in crate::search::driver) struct Planner {
     planned_from: BTreeMap<Stage, usize>,
     /// The numbers of candidates with one, two and three faults.
     pub candidates: [usize; 3],
+    /// The number of runs across dates, and of orders of operations, that it could make.
+    pub dates: usize,
+    pub orders: usize,
     /// Each schedule so far, and whether it has run.
     taken: BTreeMap<u64, bool>,
     turns: Counter<Stage>,
@@ -89,6 +93,8 @@ impl Planner {
             passed,
             planned_from,
             candidates,
+            dates: 0,
+            orders: 0,
             taken,
             turns,
             clocks,
@@ -98,6 +104,7 @@ impl Planner {
         if terms.varies_dates {
             let all = dates::crossings(&planner.first).into_iter().filter(|it| terms.part.has(it));
             planner.batches.insert(Stage::Dates, all.rev().map(Planned::from).collect());
+            planner.dates = planner.batches[&Stage::Dates].len();
         }
         planner
     }
@@ -293,7 +300,8 @@ impl Planner {
                 orders.iter().flat_map(|order| (0..=order.len()).map(|at| insert(order, at)));
             orders = longer.take(ORDERS_MAX).collect();
         }
-        for order in orders {
+        self.orders = self.orders.max(orders.len() - usize::from(point.operations.len() == 1));
+        for (nth, order) in (0..).zip(orders) {
             let begin = Fault::new(
                 Action::Begin,
                 point.victim.clone(),
@@ -303,11 +311,10 @@ impl Planner {
             let faults =
                 order.iter().map(|name| Fault { peer: Some((*name).clone()), ..begin.clone() });
             let schedule = Schedule { faults: faults.collect(), ..run.schedule.clone() };
-            self.places.offer(
-                Key::without_place(Angle::Other(Action::Begin, None), hash(order)),
-                part,
-                || schedule.into(),
-            );
+            // Many orders take turns with the other moments.
+            let origin = Origin { cost: log(nth / FIRST_ORDERS), ..Origin::default() };
+            let key = Key::without_place(Angle::Other(Action::Begin, None), hash(order));
+            self.places.offer(key, part, || Planned { schedule, origin });
         }
     }
 

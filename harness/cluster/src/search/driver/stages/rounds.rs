@@ -55,7 +55,10 @@ impl Searcher<'_> {
             let summary = &mut self.outcome.summary;
             match (stage, planned.schedule.fault_count()) {
                 (Stage::Inputs, _) => {}
-                (Stage::Dates, _) => summary.dates += 1,
+                (Stage::Dates, _) => summary.dates.tried += 1,
+                (_, 2..) if planned.schedule.kinds().is_empty() && stage == Stage::Places => {
+                    summary.orders.tried += 1
+                }
                 (Stage::Variations, _) => summary.variations += 1,
                 (Stage::Random, _) => summary.random += 1,
                 (_, 1) => summary.singles.tried += 1,
@@ -69,6 +72,8 @@ impl Searcher<'_> {
 
     fn count_coverage(&mut self, planner: &Planner) {
         let summary = &mut self.outcome.summary;
+        summary.dates.candidates += planner.dates;
+        summary.orders.candidates += planner.orders;
         let [singles, pairs, triples] = planner.candidates;
         let found = [singles, pairs.max(planner.follow_ups()), triples];
         for (coverage, found) in
