@@ -253,8 +253,8 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
     no failure in 60 runs
       covered requests: 1 of 1
       reads, writes and syncs in the baseline: 2; distinct moments for a fault: 3
-      single faults: 40 of 48; pairs: 13 of 634; triples: 0 of 0; random schedules: 3
-      without faults, but with split reads and in other orders: 2; across midnight and other dates: 1 of 12
+      single faults: 38 of 48; pairs: 12 of 120; triples: 0 of 0; random schedules: 2
+      without faults, but with split reads and in other orders: 2; across midnight and other dates: 5 of 11
       never had an effect on a: SlowDisk
     ");
 }

@@ -29,7 +29,7 @@ const SHARES: [(Stage, [u32; 2]); 12] = [
     // A run without faults is cheap, and both finds bugs and shows new places.
     (Stage::Inputs, [12, 10]),
     // There are only a few, and each has to boot real programs again.
-    (Stage::Dates, [3, 2]),
+    (Stage::Dates, [5, 6]),
     // Split reads and yields change every connection at once, so a few runs show their bugs.
     (Stage::Variations, [0, 1]),
     // Other kinds and long durations, which also supply the points for pairs.

@@ -111,7 +111,16 @@ pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
     let Some(obstacle) = executor.obstacle() else { return outcome };
     // Each finding comes from a cold run, but a pass is only as good as the warm runs.
     if obstacle.taints_results && outcome.summary.warm_runs > 0 && outcome.findings.is_empty() {
-        outcome = search_before(deadline, task, executor);
+        if deadline.has_passed() {
+            let message = inconclusive(&format!(
+                "the search has discarded its runs, because {}, and `real_time_limit` has left no time to repeat them; set ANATOMY_WARM=off",
+                obstacle.reason
+            ));
+            let (schedule, timeline) = (task.baseline.clone(), String::new());
+            outcome.findings.push(Finding { kind: Kind::Unusable, schedule, message, timeline });
+        } else {
+            outcome = search_before(deadline, task, executor);
+        }
     }
     // The number of jobs decides how many runs were warm before the obstacle.
     outcome.summary.warm_runs = 0;

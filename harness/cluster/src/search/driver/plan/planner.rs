@@ -9,7 +9,7 @@ use super::singles::Singles;
 use super::{combinations, dates, inputs, random, timeouts};
 use crate::model::kinds::Action;
 use crate::model::place::Place;
-use crate::model::schedule::{Fault, Schedule};
+use crate::model::schedule::{Call, Fault, Moment, Schedule};
 use crate::search::driver::part::Part;
 use crate::search::driver::shares::Stage;
 use crate::search::shared::counter::{Counter, log};
@@ -219,6 +219,7 @@ impl Planner {
                 }
                 if faults.len() < FAULTS_MAX && has_all_faults {
                     self.follow_up(&run);
+                    self.test_recovery(&run);
                     self.passed[faults.len() - 1].push(run.clone());
                 }
             }
@@ -236,7 +237,10 @@ impl Planner {
             let candidate = Candidate { base: &run.schedule, point, choice, cost, overlaps: false };
             self.routine.entry(spot.place.clone()).or_default().insert(spot.context);
             self.places.offer_fault(Key::new(spot, angle.clone(), 0), part, &candidate, durations);
-            for circumstance in conditions.iter().copied().chain([hash(spot.context)]) {
+            // What a crash leaves half done depends on the data.
+            let input = run.schedule.inputs.seed.filter(|_| angle == Angle::Crash).map(hash);
+            for circumstance in conditions.iter().copied().chain([hash(spot.context)]).chain(input)
+            {
                 self.contexts.offer_fault(
                     Key::new(spot, angle.clone(), circumstance),
                     part,
@@ -355,6 +359,28 @@ impl Planner {
                 durations,
             );
         });
+    }
+
+    /// What a recovery leaves in its files shows only at the next start, so a power loss follows a crash at a file.
+    fn test_recovery(&mut self, run: &Passed) {
+        let durations = self.terms.durations;
+        let [fault] = &run.schedule.faults[..] else { return };
+        let is_at_file =
+            matches!(fault.moment, Moment::Call(_, Call::FileChange | Call::DuringSync));
+        if !is_at_file || !fault.action.is_crash() {
+            return;
+        }
+        let points =
+            run.trace.points.iter().filter(|it| it.victim == fault.victim && !it.spots.is_empty());
+        let losses = points.filter_map(|point| {
+            let mut choices = durations.choices(point, &run.trace).into_iter();
+            let choice = choices.find(|it| it.action == Action::PowerOff)?;
+            combinations::successor(run, point, choice, KNOWN_PLACE_COST)
+        });
+        if let Some(last) = losses.filter(|it| !it.overlaps).max_by_key(|it| it.point.at) {
+            let key = Key::without_place(Angle::PowerLoss(None), hash(&run.schedule));
+            self.follow_ups.offer_fault(key, Part::WHOLE, &last, durations);
+        }
     }
 
     pub fn follow_ups(&self) -> usize {
