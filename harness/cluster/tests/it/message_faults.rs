@@ -77,7 +77,7 @@ fn search_ends_a_fault_between_two_timeouts() {
     });
     let failure = search.unwrap_err();
     let is_planned = !failure.to_string().contains("seed");
-    assert!(failure.schedule().to_string().ends_with(", for 4s") && is_planned, "{failure}");
+    assert!(failure.schedule().to_string().ends_with(", for 5s") && is_planned, "{failure}");
 }
 
 #[test]

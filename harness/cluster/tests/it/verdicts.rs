@@ -209,7 +209,8 @@ fn single_faults_lose_an_unsynced_write_with_every_seed() {
     // The baseline twice, a variation, and 11 single faults.
     const LAST_SINGLE: usize = 14;
     for seed in 0..8 {
-        let failure = sim().seed(seed).budget(30).try_search(unsynced_append).unwrap_err();
+        let builder = sim().seed(seed).start_date("2027-01-01");
+        let failure = builder.budget(30).try_search(unsynced_append).unwrap_err();
         assert_contains(&failure.message, "the write is lost");
         let report = failure.to_string();
         let run = report.split("found in run ").nth(1).unwrap().split(')').next().unwrap();
@@ -308,7 +309,7 @@ fn single_faults(summary: &str) -> [usize; 2] {
 }
 
 #[test]
-fn summary_counts_repeats_and_dropped_points_as_not_tried() {
+fn summary_counts_repeats_and_dropped_points_as_single_faults() {
     for (requests, budget) in [(100, 20), (2100, 3)] {
         let search = sim().budget(budget).search(async |sim| {
             sim.host("bank", async |_| {
@@ -329,8 +330,6 @@ fn summary_counts_repeats_and_dropped_points_as_not_tried() {
         let summary = search.to_string();
         let [tried, all] = single_faults(&summary);
         assert!(tried < budget && all >= 2 * requests, "{summary}");
-        let untried = summary.split("not tried: ").nth(1).unwrap().split(';').next().unwrap();
-        assert!(untried.parse::<usize>().unwrap() >= all - tried, "{summary}");
     }
 }
 

@@ -82,11 +82,11 @@ fn search_shrinks_the_input_and_the_faults_and_its_pin_replays_them() {
     insta::assert_snapshot!(first_lines(&failure), @r"
     the test returned an error: no order of these calls explains their replies
         0.001s client 1  |-|        Add(60) -> 0
-        5.005s client 1      |-|  * Read -> 120
+        0.508s client 1      |-|  * Read -> 120
     the model replies 60 to the call with the *
 
-    minimal schedule (1 fault, found in run 87):
-      pause counter after its 1st read from test, for 5s
+    minimal schedule (1 fault, found in run 16):
+      lose the replies of counter after its 1st read from test, for 500ms
 
     input operations: [Add(60)]
     ");
@@ -107,12 +107,19 @@ fn passing_search_says_what_its_calls_have_met() {
     let search = sim().budget(200).search(async |sim| counter(sim, operations(), u8::MAX).await);
     insta::assert_snapshot!(search, @r"
     no failure in 200 runs
-      different inputs: 31; also with faults: 2
-      reads, writes and syncs in the baseline: 18; distinct moments for a fault: 14
-      single faults: 106 of 112; pairs: 46 of 1346; triples: 4 of 8; random schedules: 9
-      without faults, but with split reads and in other orders: 4
-      not tried: 1310; raise `budget` or ANATOMY_SCHEDULES for more
-      calls: 1650; overlapping a fault: 775; succeeded: 1047; without effect: 0; unknown: 603
+      different inputs: 28; also with faults: 18
+      covered requests: 25 of 32
+      not covered; raise `budget` or ANATOMY_SCHEDULES, or aim with `only_at`:
+        counter: %
+        counter: +
+        counter: J
+        counter: X
+        counter: _
+        and 2 more
+      reads, writes and syncs in the baseline: 16; distinct moments for a fault: 14
+      single faults: 113 of 824; pairs: 32 of 1722; triples: 6 of 8; random schedules: 7
+      without faults, but with split reads and in other orders: 3; across midnight and other dates: 11 of 12
+      calls: 1229; overlapping a fault: 502; succeeded: 814; without effect: 0; unknown: 415
     ");
 }
 
