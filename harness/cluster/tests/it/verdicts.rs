@@ -206,8 +206,8 @@ async fn unsynced_append(sim: Sim) -> Result {
 
 #[test]
 fn single_faults_lose_an_unsynced_write_with_every_seed() {
-    // The baseline twice, a variation, and 11 single faults.
-    const LAST_SINGLE: usize = 14;
+    // The 11 single faults take turns with pairs, and end before the first random schedule.
+    const LAST_SINGLE: usize = 20;
     for seed in 0..8 {
         let builder = sim().seed(seed).start_date("2027-01-01");
         let failure = builder.budget(30).try_search(unsynced_append).unwrap_err();

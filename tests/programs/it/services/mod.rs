@@ -47,7 +47,16 @@ async fn start_redis(sim: Sim) {
 /// Starts the host `api`. A request and its reply each take one connection, and an empty reply is an error.
 fn start_api(sim: Sim, handler: impl AsyncFn(&str) -> Result<String> + 'static) {
     let handler = Rc::new(handler);
+    start_api_with_state(sim, move || handler.clone());
+}
+
+/// The same with a new handler for each start, so that its memory does not survive a crash.
+fn start_api_with_state<H>(sim: Sim, new_handler: impl Fn() -> Rc<H> + 'static)
+where
+    H: AsyncFn(&str) -> Result<String> + 'static,
+{
     sim.host("api", async move |_| {
+        let handler = new_handler();
         let listener = TcpListener::bind("0.0.0.0:80").await?;
         loop {
             let ((mut stream, _), handler) = (listener.accept().await?, handler.clone());

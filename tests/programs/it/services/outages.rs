@@ -1,13 +1,15 @@
 //! Bugs that need a crash, an error or a timeout.
 
 use std::cell::Cell;
+use std::rc::Rc;
 
 use anatomy_cluster::{Result, Sim};
 use tokio::time::timeout;
 
 use super::Version::{self, Faulty, Fixed};
 use super::{
-    call, chaos, command, number, ok, settles, start_api, start_postgres, start_redis, start_worker,
+    call, chaos, command, number, ok, settles, start_api, start_api_with_state, start_postgres,
+    start_redis, start_worker,
 };
 use crate::postgres::connect;
 use crate::secs;
@@ -106,27 +108,29 @@ pub async fn ignored_error_in_a_transaction(sim: Sim, version: Version) -> Resul
 /// A connection returns to the pool inside a transaction, so the next user's statement is never committed.
 pub async fn transaction_left_open_by_a_deadline(sim: Sim, version: Version) -> Result {
     start_postgres(sim, ORDERS).await;
-    let pool = Cell::new(None);
-    start_api(sim, async move |request| {
-        let db = match pool.take() {
-            Some(db) => db,
-            None => connect().await?,
-        };
-        let work = async {
-            if request == "report" {
-                db.batch_execute("begin").await?;
-                db.query("select * from stock", &[]).await?;
-                db.batch_execute("commit").await
-            } else {
-                db.execute(INSERT, &[&request]).await.map(drop)
+    start_api_with_state(sim, move || {
+        let pool = Cell::new(None);
+        Rc::new(async move |request: &str| {
+            let db = match pool.take() {
+                Some(db) => db,
+                None => connect().await?,
+            };
+            let work = async {
+                if request == "report" {
+                    db.batch_execute("begin").await?;
+                    db.query("select * from stock", &[]).await?;
+                    db.batch_execute("commit").await
+                } else {
+                    db.execute(INSERT, &[&request]).await.map(drop)
+                }
+            };
+            let result = timeout(secs(2), work).await;
+            if version == Faulty || matches!(result, Ok(Ok(()))) {
+                pool.set((!matches!(result, Ok(Err(_)))).then_some(db));
             }
-        };
-        let result = timeout(secs(2), work).await;
-        if version == Faulty || matches!(result, Ok(Ok(()))) {
-            pool.set((!matches!(result, Ok(Err(_)))).then_some(db));
-        }
-        // A late report is not worth a retry.
-        if request == "report" { ok() } else { result?.map(|()| ok())? }
+            // A late report is not worth a retry.
+            if request == "report" { ok() } else { result?.map(|()| ok())? }
+        })
     });
     chaos(sim, &["db", "api"]);
     call(sim, 0, "report").await?;
