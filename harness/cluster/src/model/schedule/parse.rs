@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::super::kinds::Action;
 use super::{
     AT_MOST, AT_START, Call, Crossing, DURING_PREVIOUS, Damage, EMPTY, Ending, Fault, Moment,
     SPLIT_READS, STOP_AT_AWAITS, Schedule, UNTIL_RIVAL, WATCH_THREADS, WordsIn, YIELD_AT_LOCKS,
 };
+use crate::model::kinds::Action;
 
 /// The start of the year 2200.
 const LAST_SECOND: i64 = 7_258_118_400;
