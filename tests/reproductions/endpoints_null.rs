@@ -1,7 +1,7 @@
 //! One Service without pods breaks every route of linkerd 0.9.1 (linkerd#1219).
 //!
 //! Kubernetes 1.7 lists the empty Endpoints with `"subsets": null`, which linkerd cannot parse. A
-//! proxy only reads that list when it starts, so the bug stays hidden until the next restart.
+//! proxy reads that list only at its first request, so the bug stays hidden until the next restart.
 
 use std::time::Duration;
 

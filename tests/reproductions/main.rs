@@ -7,3 +7,4 @@ mod both_bugs;
 mod endpoints_null;
 mod grpc_quota;
 mod zone_loss;
+mod zone_loss_and_null;

@@ -92,14 +92,6 @@ fn is_mixed(run: &RunSummary) -> bool {
 /// Returns the lines that follow the title.
 pub(crate) fn summary(scenario: &Scenario, run: &RunSummary) -> Vec<String> {
     let mut lines = outages(scenario, run);
-    let uncounted = scenario.workload.journeys.iter().filter(|journey| !journey.mesh);
-    let uncounted = Vec::from_iter(uncounted.map(|journey| &*journey.name));
-    if run.severity == Severity::Total
-        && !uncounted.is_empty()
-        && let Some(last) = lines.last_mut()
-    {
-        *last += &format!("; “total” does not count {}", uncounted.join(", "));
-    }
     if lines.is_empty() || !run.violations.is_empty() {
         lines.extend(losses(scenario, run));
     }
@@ -165,6 +157,9 @@ fn describe_outage(scenario: &Scenario, run: &RunSummary, whole: &Period) -> Str
     shorten(&mut parts, OUTAGES_MAX + 1, |more| format!("{more} more times"));
     if !parts.is_empty() {
         line += &format!(", {} {}", whole.severity.name(), parts.join(" and "));
+    }
+    if whole.aftermath.is_some_and(|it| !it.has_ended) {
+        line += "; requests still fail at the end";
     }
     line
 }

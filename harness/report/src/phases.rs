@@ -11,6 +11,8 @@ pub(crate) enum Phase {
     Total,
     /// Only journeys that are not critical still fail.
     PartlyRecovered,
+    /// Too few requests fail for an outage, and too many for the objectives.
+    StillFailing,
     Recovered,
 }
 
@@ -27,6 +29,7 @@ impl Phase {
             Phase::Partial => "PARTIAL OUTAGE",
             Phase::Total => "TOTAL OUTAGE",
             Phase::PartlyRecovered => "PARTLY RECOVERED",
+            Phase::StillFailing => "STILL FAILING",
             Phase::Recovered => "RECOVERED",
         }
     }
@@ -52,8 +55,16 @@ pub(crate) fn starts(periods: &[Period]) -> Vec<PhaseStart> {
                 all.push(PhaseStart { phase, at: period.start });
             }
         }
-        let last = outage.last().filter(|last| last.has_ended && current.is_some());
-        all.extend(last.map(|last| PhaseStart { phase: Phase::Recovered, at: last.end }));
+        let Some(last) = outage.last().filter(|last| last.has_ended && current.is_some()) else {
+            continue;
+        };
+        // The next outage ends these failures without a recovery.
+        let next = periods.iter().find(|next| next.start > last.end && next.is_severe());
+        let recovered = last.recovered_at().filter(|at| next.is_none_or(|next| *at <= next.start));
+        if recovered.is_none_or(|at| (at - last.end) as f64 >= SECONDS_MIN) {
+            all.push(PhaseStart { phase: Phase::StillFailing, at: last.end });
+        }
+        all.extend(recovered.map(|at| PhaseStart { phase: Phase::Recovered, at }));
     }
     all
 }

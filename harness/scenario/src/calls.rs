@@ -49,8 +49,14 @@ impl Calls {
                     let sources = |it: Profile| [it.routes_from, it.certificate_from];
                     open.extend(profiles(&name).into_iter().flat_map(sources).flatten());
                     open.extend(profiles(&name).into_iter().flat_map(|it| {
-                        [it.calls, it.optional_calls, it.readiness_calls, it.liveness_calls]
-                            .concat()
+                        [
+                            it.calls,
+                            it.optional_calls,
+                            it.readiness_calls,
+                            it.liveness_calls,
+                            it.start_calls,
+                        ]
+                        .concat()
                     }));
                 }
             }

@@ -188,22 +188,6 @@ pub fn without_nulls(value: &Value) -> Value {
     }
 }
 
-/// Returns an object to apply without its nulls, and without the empty maps and lists that would clear those of
-/// `stored`. Server-side apply turns both into nulls that a custom resource's schema rejects.
-pub fn without_cleared(applied: &Value, stored: &Value) -> Value {
-    let Value::Object(fields) = applied else { return without_nulls(applied) };
-    let is_empty =
-        |value: &Value| *value == Value::Object(Map::new()) || *value == Value::Array(vec![]);
-    let mut kept = Map::new();
-    for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-        let value = without_cleared(value, &stored[name]);
-        if !is_empty(&value) || stored[name].is_null() || is_empty(&stored[name]) {
-            kept.insert(name.clone(), value);
-        }
-    }
-    Value::Object(kept)
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

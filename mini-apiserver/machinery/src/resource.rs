@@ -105,6 +105,12 @@ impl Resource {
         &BUILTIN
     }
 
+    /// Returns the built-in resource of an object.
+    pub fn builtin_of(object: &serde_json::Value) -> Option<&'static Resource> {
+        let mut all = Resource::builtin().iter().map(|it| &**it);
+        all.find(|it| object["kind"] == *it.kind && object["apiVersion"] == it.api_version())
+    }
+
     /// Whether a CustomResourceDefinition defines it.
     pub fn is_custom(&self) -> bool {
         self.custom.is_some()

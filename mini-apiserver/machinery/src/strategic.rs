@@ -1,12 +1,14 @@
 //! Strategic merge patch: a merge patch that merges lists by a key of their items.
 
 mod lists;
+mod three_way;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
+pub use self::three_way::{Versions, three_way};
 use crate::go;
 use crate::patch::without_nulls;
 use crate::schema::{Schema, Type};

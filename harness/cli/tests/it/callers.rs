@@ -156,20 +156,25 @@ fn failed_requests(outcome: &Outcome) -> u64 {
 
 #[test]
 fn ejection_avoids_a_hung_pod_until_its_time_is_over() {
+    const EJECTS: &str = "eject-failures = 2, eject-share = '50%'";
     let run = |keys: &str| {
-        let keys = format!("service = [{{ name = 'web', timeout = '1s', {keys} }}]");
+        let keys = format!("service = [{{ name = 'web', {keys} }}]");
         let steps = [
             (0, "'surge'\njourney = 'visits'\nrate = 8\nduration = '30s'"),
             (0, "'pause'\non = 'service api on node-1'\nduration = '30s'"),
         ];
         shop(30, &keys, &steps)
     };
-    let (plain, ejecting) = (run("eject-failures = 'none'"), run("eject-failures = 2"));
+    let (plain, ejecting) = (run("timeout = '1s'"), run(&format!("{EJECTS}, timeout = '1s'")));
+    let default_share = run("eject-failures = 2, timeout = '1s'");
+    assert!(state(&default_share, StateKind::PodsEjected).is_none());
+    // The user leaves after three seconds.
+    assert!(state(&run(&format!("{EJECTS}, timeout = '10s'")), StateKind::PodsEjected).is_some());
     assert!(4 * failed_requests(&ejecting) < failed_requests(&plain));
     assert!(last_failure(&ejecting) < 12.0, "{}", last_failure(&ejecting));
     assert_eq!(state(&ejecting, StateKind::PodsEjected).expect("a state").subject, "api");
     assert!(!tells(&ejecting, StateKind::PodsEjected), "the ejections did no harm");
-    assert!(last_failure(&run("eject-failures = 2, eject-time = '1s'")) > 20.0);
+    assert!(last_failure(&run(&format!("{EJECTS}, timeout = '1s', eject-time = '1s'"))) > 20.0);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `anatomy interactions` with the simulator.
 
-mod application;
+pub mod application;
 mod deploy;
 mod findings;
 mod worse;

@@ -48,3 +48,16 @@ fn repair_that_also_fails_requests_is_not_taken_for_the_cause() {
         assert_eq!(result["laws"][0]["held"], 1, "{}", String::from_utf8_lossy(&output.stderr));
     }
 }
+
+/// In these cases, a service fails half of its requests, which is the threshold of an outage.
+#[test]
+#[ignore = "slow"]
+fn story_is_true_at_the_threshold_of_an_outage() {
+    let directory = concat!(env!("CARGO_TARGET_TMPDIR"), "/threshold");
+    for case in ["50..51", "510..511"] {
+        let arguments = ["verify", "--random", case, "--stories", "--out", directory, "--json=-"];
+        let output = crate::program::anatomy(&arguments);
+        let result: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        assert_eq!(result["laws"][0]["held"], 1, "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}

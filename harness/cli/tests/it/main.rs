@@ -51,6 +51,7 @@ mod test_findings;
 mod test_images;
 mod test_in_ci;
 mod test_saved_images;
+mod true_stories;
 mod unmodelled;
 mod workers;
 

@@ -101,7 +101,7 @@ fn assert_effect(name: &str, object: &str, more: &str, expected: &str) {
         roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin},
         subjects: [{kind: ServiceAccount, name: default, namespace: shop}]}";
     shop.write("shop.yaml", &format!("{MANIFEST}---\n{binding}\n"));
-    let apply = "kubectl apply --server-side --validate=false -f -";
+    let apply = "kubectl apply --server-side --force-conflicts --validate=false -f -";
     shop.write("maker.sh", &format!("echo '---\n{object}' | {apply} && sleep 9999\n"));
     shop.prints("run", &[], &[expected]);
 }

@@ -12,6 +12,7 @@ use super::loops::Feedback;
 use super::{Experiments, variant};
 use crate::causes::amount::{Amount, has_same_kills};
 use crate::causes::mechanism::describe_states;
+use crate::counterfactual::Role;
 use crate::counterfactual::outages::is_prolonged;
 use crate::runs::RunSummary;
 use crate::wording::Basis;
@@ -164,6 +165,24 @@ fn prolonged(on: &Experiments, failure: &Failure, other: &RunSummary) -> Option<
     is_prolonged(outage, end, other).then_some(text)
 }
 
+fn failed_since(run: &RunSummary, at: f64) -> u64 {
+    run.failed
+        .values()
+        .flatten()
+        .filter(|(start, _)| (start + WIDTH) as f64 > at)
+        .map(|it| it.1)
+        .sum()
+}
+
+/// Whether a step cuts the power, and a later one restores it before `end`. That one then stands for the reboot.
+fn is_undone_by_hand(on: &Experiments, step: usize, end: f64) -> bool {
+    let steps = &on.base.steps;
+    steps[step].keyword() == "power-off"
+        && steps[step..]
+            .iter()
+            .any(|it| it.keyword() == "power-on" && it.taken && it.decided_at() < end + 1.0)
+}
+
 /// Adds the lines about the end of an outage.
 pub(super) fn add(
     on: &Experiments,
@@ -188,9 +207,14 @@ pub(super) fn add(
             && (failure.window.start..failure.latest(on)).contains(&at)
             && !removal.rare_event_differs
             && !on.refuted.contains(&n)
+            // If about half of the requests fail, chance alone moves the end of an outage.
+            && removal.role != Role::Unchanged
+            && !is_undone_by_hand(on, n, end)
             // A step that escalates the outage gets no credit for provoking its later repair.
             && (end - at < TAIL_MIN || removal.severity >= on.base.severity)
-            && let Some(until) = prolonged(on, failure, &*on.run_with(&[removal])?)
+            && let without = on.run_with(&[removal])?
+            && failed_since(&without, at) > failed_since(on.base, at)
+            && let Some(until) = prolonged(on, failure, &without)
         {
             if at >= end + 1.0 {
                 findings.add_note(format!(

@@ -195,6 +195,12 @@ fn tested_steps<'a>(
             Some(_) => format!("the rule {}", step.actor),
             None => format!("the {} step at {}", outcome.keyword(), on.time(at)),
         };
+        let is_twin = |other: &usize| {
+            let time = on.step_line(*other).map(|(_, at)| on.time(at));
+            on.base.steps[*other].keyword() == outcome.keyword() && time == Some(on.time(at))
+        };
+        let has_twin = step.rule.is_none() && (0..on.base.steps.len()).filter(is_twin).count() > 1;
+        let name = if has_twin { format!("{name} ({})", step.switch()) } else { name };
         let without = on.run_with(&changes)?;
         all.push(TestedStep { index, at, name, cause, changes, without });
     }

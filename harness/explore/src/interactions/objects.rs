@@ -111,3 +111,12 @@ pub(super) fn read_instead(
     manifests.objects.retain(|object| object["metadata"]["name"] != SETTINGS);
     Ok(manifests)
 }
+
+/// Returns whether the scenario `written` is valid with other manifests, given as an absolute path.
+pub fn is_valid_with(given: &str, written: &Source) -> bool {
+    let Entries { mut inline, paths, first_path } = Entries::of(written);
+    let mut table: Table = written.text.parse().unwrap_or_default();
+    inline.insert(first_path.min(inline.len()), given.to_owned());
+    table.insert("manifests".to_owned(), inline.into());
+    !paths.is_empty() && Source { text: table.to_string(), ..written.clone() }.parse().is_ok()
+}

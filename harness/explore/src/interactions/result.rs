@@ -32,6 +32,9 @@ pub struct Interactions {
     pub timing: Timing,
     /// The smallest excess loss that counts.
     pub min_excess: f64,
+    /// Why the application would not come back if all its pods were replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_hazard: Option<String>,
     /// The confirmed single faults and pairs: violations first, then by descending loss.
     pub weaknesses: Vec<Weakness>,
     /// The findings of the earlier result, if one was given.

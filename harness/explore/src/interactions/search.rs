@@ -128,6 +128,7 @@ pub fn search(
         seed: stage.seed,
         timing: stage.timing,
         min_excess: options.min_excess,
+        restart_hazard: super::restart::hazard(stage, options, open)?,
         weaknesses,
         rechecked,
         all_fixes: None,

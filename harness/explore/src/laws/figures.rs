@@ -148,6 +148,42 @@ pub(super) fn ends_after_its_fix(
     Ok(applies)
 }
 
+/// Checks the start and the recovery of each outage against its buckets.
+pub(super) fn edges_are_true(scenario: &Scenario, outcome: &Outcome) -> Finding {
+    let time = |at: i64| scenario.calendar.time(at as f64);
+    let buckets = || {
+        let journeys = scenario.workload.journeys.iter().zip(&outcome.journeys);
+        journeys.flat_map(|(journey, result)| result.buckets.iter().map(move |it| (journey, it)))
+    };
+    let patience = scenario.workload.patience.as_secs() as i64;
+    for outage in outcome.outages().iter().filter(|it| it.times().start >= it.start + WIDTH) {
+        // A request that begins late in the interval can fail because of a step in the next one.
+        let mut first = buckets()
+            .filter(|(journey, it)| outage.has_journey(&journey.name) && it.start == outage.start);
+        if 2 * patience < WIDTH && first.any(|(_, it)| it.failed() >= WIDTH as u64) {
+            return Err(format!(
+                "an outage starts at {}, after its first interval",
+                time(outage.times().start)
+            ));
+        }
+    }
+    let periods = Period::join(outcome.periods(scenario));
+    for at in periods.iter().filter_map(Period::recovered_at) {
+        let mut minute =
+            buckets().filter(|(_, it)| (at..at + (MINUTE as i64 - 1) * WIDTH).contains(&it.start));
+        if let Some((journey, _)) =
+            minute.find(|(journey, it)| it.ratio().is_some_and(|ratio| ratio < journey.objective))
+        {
+            return Err(format!(
+                "{} misses its objective within a minute of the recovery at {}",
+                journey.name,
+                time(at)
+            ));
+        }
+    }
+    Ok(outcome.severity != Severity::Ok)
+}
+
 #[cfg(test)]
 mod tests {
     use harness_scenario::outcome::{Account, Edge, Edges, Link, fixtures};

@@ -74,11 +74,13 @@ pub enum Law {
     ViewsAgree,
     /// No outage ends before the step that is said to end it.
     EndsAfterFix,
+    /// An outage starts in its first failing interval, and has recovered only after a minute within the objectives.
+    OutageEdges,
 }
 
 impl Law {
     /// The laws of every run, in the order in which they are checked.
-    pub const ALL: [Law; 13] = [
+    pub const ALL: [Law; 14] = [
         Law::Ends,
         Law::NoViolation,
         Law::Severity,
@@ -92,6 +94,7 @@ impl Law {
         Law::Downtimes,
         Law::ViewsAgree,
         Law::EndsAfterFix,
+        Law::OutageEdges,
     ];
 
     /// The laws of stories. They have a case of their own for each number.
@@ -116,6 +119,9 @@ impl Law {
             Law::Downtimes => "no apiserver runs while the verdict says so",
             Law::ViewsAgree => "all views show the same times, durations and counts",
             Law::EndsAfterFix => "no outage ends before the step that is said to end it",
+            Law::OutageEdges => {
+                "an outage starts with its failures, and recovers with its objectives"
+            }
             Law::TrueStory => "the story of a planted step says nothing false",
             Law::TruePair => "the explanation of a planted pair says nothing false",
             Law::BothCauses => "that explanation names both causes (only counted)",
@@ -198,6 +204,7 @@ impl Checker<'_> {
                     figures::views_agree(&request.scenario, &outcome, &pages)
                 }
                 Law::EndsAfterFix => figures::ends_after_its_fix(&request.scenario, &outcome, &[]),
+                Law::OutageEdges => figures::edges_are_true(&request.scenario, &outcome),
                 Law::TrueStory
                 | Law::CompleteStory
                 | Law::TruePair

@@ -174,8 +174,11 @@ impl Case {
             steps.push((at, "bystander", harmless[(first + 4 * n) % harmless.len()]));
         }
         steps.sort_by_key(|step| step.0);
+        // At the threshold of an outage, chance decides where that begins and ends.
+        let errors = ["errors = '90%'", "errors = '50%'"][number as usize / HARMS.len() % 2];
         let steps = steps.iter().map(|(at, actor, keys)| {
-            let keys = keys.replace("INITIAL", &initial_manifests());
+            let keys =
+                keys.replace("INITIAL", &initial_manifests()).replace("errors = '90%'", errors);
             format!("{{ act = 'day', at = '+{at}s', actor = '{actor}', {keys} }},\n")
         });
         let text = format!(

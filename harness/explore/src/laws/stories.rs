@@ -121,6 +121,12 @@ fn missing(parts: [(&'static str, bool); 3]) -> Vec<&'static str> {
     parts.into_iter().filter(|it| !it.1).map(|it| it.0).collect()
 }
 
+fn has_one_name_twice(text: &str) -> bool {
+    let subjects =
+        text.split_once(" combine").and_then(|(subjects, _)| subjects.split_once(" and "));
+    subjects.is_some_and(|(one, other)| one.eq_ignore_ascii_case(other))
+}
+
 /// Returns the requests that failed in a period.
 fn failed(run: &RunSummary, period: Range<i64>) -> u64 {
     run.failed.values().flatten().filter(|it| period.contains(&it.0)).map(|it| it.1).sum()
@@ -210,6 +216,7 @@ impl Planted<'_> {
         let passages = (self.render)(scenario, self.outcome, found);
         figures::views_agree(scenario, self.outcome, &passages)?;
         figures::ends_after_its_fix(scenario, self.outcome, lines)?;
+        figures::edges_are_true(scenario, self.outcome)?;
         let mut parts = passages.iter().filter(|passage| !passage.is_page());
         parts.try_for_each(|passage| passage.check(lines, &texts))
     }
@@ -277,11 +284,14 @@ impl Planted<'_> {
                 (!has_culprit && !self.is_side_effect(lines, n)?)
                     .then_some("takes the repair for the cause")
             }
-            (LineKind::End, "repairer", Some(step)) if line.basis == Basis::Tested => {
+            (LineKind::End, actor, Some(step))
+                if line.basis == Basis::Tested && actor != "culprit" =>
+            {
                 let later = |run: &RunSummary| failed(run, self.outage.end..i64::MAX);
                 (later(&*self.without(step)?) <= later(self.run))
                     .then_some("names a useless repair")
             }
+            _ if has_one_name_twice(&line.text) => Some("gives two steps one name"),
             (LineKind::State, ..) if line.basis == Basis::Tested => {
                 (!self.needs_its_steps(lines, n)?).then_some("links a state to the wrong step")
             }

@@ -1,11 +1,15 @@
 //! Words the cause graph as lines, in the graph's order.
 
-use harness_scenario::Scenario;
 use harness_scenario::causes::{Evidence, Graph, Node, NodeId};
+use harness_scenario::outcome::{StateKind, StepOutcome};
+use harness_scenario::{Action, Scenario};
 
 use super::{Line, LineKind, violation, words};
 use crate::runs::RunSummary;
 use crate::wording::Basis;
+
+/// A rollback has had its chance after this long.
+const ROLLOUT_SECONDS: f64 = 60.0;
 
 /// Returns the worst violation, and then one line per node. `annotate` can extend a node's text.
 pub(crate) fn of_graph(
@@ -55,8 +59,22 @@ fn describe(scenario: &Scenario, run: &RunSummary, node: &Node) -> String {
     let step = node.link.step.and_then(|n| run.steps.get(n));
     match step.filter(|it| it.keyword() == "report") {
         Some(step) if !step.seen.is_empty() => format!("{} sees: {}", step.actor, step.seen[0]),
+        _ if step.is_some_and(|step| is_futile_rollback(scenario, run, step, node.link.at)) => {
+            words::link(scenario, run, &node.link) + ", but its Endpoints still list deleted pods"
+        }
         _ => words::link(scenario, run, &node.link),
     }
+}
+
+/// A rollback replaces pods, which cannot help while nobody publishes their addresses.
+fn is_futile_rollback(scenario: &Scenario, run: &RunSummary, step: &StepOutcome, at: f64) -> bool {
+    let Some(Action::Rollback { service }) = step.action_in(scenario) else { return false };
+    let mut stale = run.states.iter().flatten().filter(|it| it.kind == StateKind::StaleEndpoints);
+    stale.any(|it| {
+        it.subject == *service
+            && it.start < at
+            && it.end.is_none_or(|end| end > at + ROLLOUT_SECONDS)
+    })
 }
 
 #[cfg(test)]
@@ -66,7 +84,7 @@ mod tests {
     use crate::fixtures::steps::{outcome, scenario};
     use harness_scenario::Request;
     use harness_scenario::outcome::{Account, TimelineEntry, Violation};
-    use harness_scenario::outcome::{Chain, Link, Reference, State, StateKind};
+    use harness_scenario::outcome::{Chain, Link, Reference, State};
 
     /// Returns an outage that is linked to step 0. Step 1 is in force, and step 2 is long over.
     fn run() -> RunSummary {

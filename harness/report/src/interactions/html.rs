@@ -27,6 +27,11 @@ pub fn html(found: &Interactions) -> String {
         .iter()
         .flatten()
         .map(|it| json!([finding::status(it.status), finding::recheck(it)]));
+    let earlier = found
+        .restart_hazard
+        .iter()
+        .map(|why| json!(["hazard", wording::restart_hazard(why)]))
+        .chain(earlier);
     let cell = |it: &Cell| [wording::pair(it), wording::losses(it), it.file.display().to_string()];
     let single = |it: &Single| {
         let (candidate, severity) =

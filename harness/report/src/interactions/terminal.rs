@@ -37,6 +37,10 @@ fn page(head: &str, entries: &[String], foot: &str) -> String {
 
 fn head(found: &Interactions) -> String {
     let mut text = paint(Paint::HEAD, &wording::headline(found)) + "\n";
+    if let Some(why) = &found.restart_hazard {
+        let label = paint(Paint::BAD, &format!("{:LABEL_WIDTH$}", "hazard"));
+        paragraph(&mut text, &label, LABEL_WIDTH, &wording::restart_hazard(why));
+    }
     for earlier in found.earlier_only() {
         let style = if earlier.status == Status::Fixed { Paint::GOOD } else { Paint::WARN };
         let label = paint(style, &format!("{:LABEL_WIDTH$}", finding::status(earlier.status)));

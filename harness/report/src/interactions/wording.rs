@@ -42,6 +42,7 @@ pub fn headline(found: &Interactions) -> String {
         let fixed = fixes.filter(|it| it.verdict == FixVerdict::Fixed).count();
         parts.extend((fixed > 0).then(|| format!("{fixed} with a tested fix")));
     }
+    parts.extend(found.restart_hazard.as_ref().map(|_| "a restart hazard".to_owned()));
     let result = if parts.is_empty() { "no findings".to_owned() } else { parts.join(", ") };
     format!("{}: {result}", found.scenario)
 }
@@ -170,4 +171,8 @@ pub fn gaps(found: &Interactions) -> Vec<(&'static str, String)> {
     add("not tried", left.over_limit.len(), "candidate", &over);
     add("not tried", left.excluded.len(), "candidate", " excluded by --only or --skip");
     gaps
+}
+
+pub(super) fn restart_hazard(why: &str) -> String {
+    format!("the application would not come back after a restart of all pods: {why}")
 }

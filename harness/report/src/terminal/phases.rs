@@ -31,7 +31,10 @@ pub(super) fn phases(scenario: &Scenario, outcome: &Outcome) -> String {
         has_inputs |= is_input;
         calendar.time(at) + if is_input { INPUT } else { "" }
     };
-    let starts = phases::starts(&outcome.periods(scenario));
+    let mut periods = outcome.periods(scenario);
+    // An incident's end is compared with that of the outage, whatever fails afterwards.
+    periods.iter_mut().for_each(|period| period.aftermath = None);
+    let starts = phases::starts(&periods);
     for phase in &scenario.phases {
         let (what, kinds): (_, &[Phase]) = match phase.name.as_str() {
             "partial" => ("a partial outage begins", &[Phase::Partial]),

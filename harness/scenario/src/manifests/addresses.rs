@@ -1,4 +1,4 @@
-//! Finds the addresses in a pod's variables, arguments and ConfigMaps.
+//! Finds the addresses in a pod's variables, arguments, ConfigMaps and Secrets.
 //!
 //! Any word can be a host. Its port is *stated* in `catalog:8080`, and *guessed* from the scheme of `http://catalog`
 //! or from `DB_PORT` beside `DB_HOST`. A program can override a guess, so one that the initial Service refutes is dropped.
@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use apimachinery::{items, manifest};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 
 use super::{InstalledWorkload, Manifests, text};
@@ -19,6 +20,8 @@ const HOST_LISTS: &str = "noproxy nogrpcproxy noproxyhosts noproxylist nonproxyh
     dnsnames tlssan tlssans certsans extrasans";
 /// How the names of settings end whose port can be in another one.
 const HOST_SETTINGS: [&str; 6] = ["host", "hostname", "server", "addr", "address", "url"];
+const CREDENTIALS: [&str; 8] =
+    ["password", "pass", "pwd", "secret", "token", "key", "user", "username"];
 const SCHEME_PORTS: [(&str, u16); 11] = [
     ("http", 80),
     ("ws", 80),
@@ -65,17 +68,16 @@ pub struct RefutedGuess {
 }
 
 impl Addresses {
-    /// Reads a pod or a pod template. `objects` has its ConfigMaps, each in its latest version last.
+    /// Reads a pod or a pod template. `objects` has its ConfigMaps and Secrets, each in its latest version last.
     pub fn of(pod: &Value, namespace: &str, objects: &[Value]) -> Self {
-        let data = |name: &str| {
-            let map = objects.iter().rfind(|object| {
-                let metadata = &object["metadata"];
-                object["kind"] == "ConfigMap"
-                    && metadata["namespace"] == namespace
-                    && metadata["name"] == name
-            });
-            map.map_or(&Value::Null, |map| &map["data"])
+        let find = |kind: &str, name: &str| {
+            let is_named = |it: &Value| {
+                it["metadata"]["namespace"] == namespace && it["metadata"]["name"] == name
+            };
+            objects.iter().rfind(|it| it["kind"] == kind && is_named(it)).unwrap_or(&Value::Null)
         };
+        let data = |name: &str| &find("ConfigMap", name)["data"];
+        let secret = |name: &str| without_credentials(find("Secret", name));
         let mut containers = pod["spec"]["containers"].clone();
         for container in containers.as_array_mut().into_iter().flatten() {
             if let Some(variables) = container.get_mut("env").and_then(Value::as_array_mut) {
@@ -87,10 +89,16 @@ impl Addresses {
         for name in texts_below(&pod["spec"], &["configMap", "configMapRef"]) {
             scan.config_map(data(name));
         }
+        for name in texts_below(&pod["spec"], &["secret", "secretRef"]) {
+            scan.config_map(&secret(name));
+        }
         for variable in items(&containers).flat_map(|container| items(&container["env"])) {
             // A ConfigMap can have the addresses of all services, of which a variable takes one.
             let source = &variable["valueFrom"]["configMapKeyRef"];
-            let taken = &data(text(source, "/name"))[text(source, "/key")];
+            let hidden = &variable["valueFrom"]["secretKeyRef"];
+            let hidden = secret(text(hidden, "/name")).get(text(hidden, "/key")).cloned();
+            let taken =
+                hidden.as_ref().unwrap_or(&data(text(source, "/name"))[text(source, "/key")]);
             scan.config_map(taken);
             scan.setting(text(variable, "/name"), variable.get("value").unwrap_or(taken));
         }
@@ -186,6 +194,22 @@ pub fn texts_below<'v>(value: &'v Value, fields: &[&str]) -> Vec<&'v str> {
 /// Returns a setting's name in lower case and without separators.
 fn plain_name(setting: &str) -> String {
     setting.replace(|c: char| !c.is_ascii_alphanumeric(), "").to_ascii_lowercase()
+}
+
+/// Returns the settings of a Secret as text. A user's name or a password often equals the name of a Service.
+fn without_credentials(secret: &Value) -> Value {
+    let entries = |key| secret[key].as_object().into_iter().flatten();
+    let decoded = entries("data").filter_map(|(name, value)| {
+        Some((name, String::from_utf8(BASE64_STANDARD.decode(value.as_str()?).ok()?).ok()?))
+    });
+    let plain =
+        entries("stringData").filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+    let is_credential = |name: &str| CREDENTIALS.iter().any(|it| plain_name(name).ends_with(it));
+    decoded
+        .chain(plain)
+        .filter(|(name, _)| !is_credential(name))
+        .map(|(name, text)| (name.clone(), text))
+        .collect()
 }
 
 fn is_host_list(setting: &str) -> bool {

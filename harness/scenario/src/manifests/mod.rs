@@ -33,6 +33,8 @@ pub struct Manifests {
     pub is_given: bool,
     /// The namespace of objects that name none.
     pub namespace: String,
+    /// What installs them and each release.
+    pub tool: DeployTool,
     /// The objects that exist before the first act, in the order of their creation.
     pub objects: Vec<Value>,
     /// The objects that are not installed: those of unknown kinds, and hooks for other occasions.
@@ -49,6 +51,16 @@ pub struct Manifests {
     pub warnings: Vec<String>,
     /// The requests to real programs, by the name of their journey.
     pub requests: BTreeMap<String, JourneyRequest>,
+}
+
+/// How manifests reach the cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DeployTool {
+    /// A client-side `kubectl apply`.
+    #[default]
+    Kubectl,
+    /// The server-side apply of Helm 4, which forces no conflict.
+    Helm,
 }
 
 /// The keys `method` and `url` of a journey.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Outcome;
-use super::buckets::{Table, WIDTH};
+use super::buckets::{MINUTE, Table, WIDTH};
 use super::periods::{Span, spans};
 use super::severity::{Failures, Severity};
 use crate::Scenario;
@@ -26,9 +26,28 @@ pub struct Period {
     pub has_ended: bool,
     /// The seconds in which the condition of `Partial` did not hold.
     pub breaks: i64,
+    /// The failures that follow its outage, if it is the last period of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aftermath: Option<Aftermath>,
+}
+
+/// The time after an outage in which a journey still misses its objective, with breaks of less than a minute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Aftermath {
+    /// The end.
+    pub end: i64,
+    /// Whether a later request shows that it ended.
+    pub has_ended: bool,
 }
 
 impl Period {
+    /// Returns from when all objectives are met for a minute, or until the run ends.
+    pub fn recovered_at(&self) -> Option<i64> {
+        let Aftermath { end, has_ended } =
+            self.aftermath.unwrap_or(Aftermath { end: self.end, has_ended: self.has_ended });
+        has_ended.then_some(end)
+    }
+
     /// Returns the duration in seconds.
     pub fn seconds(&self) -> f64 {
         (self.end - self.start) as f64
@@ -79,7 +98,29 @@ impl Outcome {
                 _ => periods.push(period),
             }
         }
+        let missed = self.missed_seconds(scenario);
+        let last_bucket = self.table().starts.last().copied();
+        for outage in periods.chunk_by_mut(|one, next| one.end == next.start) {
+            let last = outage.last_mut().expect("a chunk is not empty");
+            let mut end = last.end;
+            while let Some(second) = missed.range(end..end + MINUTE as i64 * WIDTH).next_back() {
+                end = second + 1;
+            }
+            let has_ended = last_bucket.is_some_and(|start| end < start + WIDTH);
+            last.aftermath =
+                (last.has_ended && end > last.end).then_some(Aftermath { end, has_ended });
+        }
         periods
+    }
+
+    /// Returns the seconds in which any journey misses its objective.
+    fn missed_seconds(&self, scenario: &Scenario) -> BTreeSet<i64> {
+        let journeys = scenario.workload.journeys.iter().zip(&self.journeys);
+        journeys
+            .flat_map(|(journey, result)| {
+                self.edges.missed_seconds(&result.buckets, journey.objective)
+            })
+            .collect()
     }
 
     pub(super) fn table(&self) -> Table {
@@ -122,6 +163,7 @@ fn overlay(layers: &[Layer], start: i64, end: i64) -> Option<Period> {
         end,
         has_ended: active.iter().all(|layer| layer.span.has_ended || layer.span.times.end > end),
         breaks: breaks.count() as i64 * WIDTH,
+        aftermath: None,
     })
 }
 
@@ -141,10 +183,12 @@ mod tests {
         let mut outcome = Outcome::of(&request, RunRecord { samples, ..RunRecord::default() });
         outcome.set_edges(&request.scenario, edges);
         let mut texts = Vec::new();
-        for Period { severity, start, end, has_ended, breaks } in outcome.periods(&request.scenario)
+        for Period { severity, start, end, has_ended, breaks, aftermath } in
+            outcome.periods(&request.scenario)
         {
             let open = if has_ended { "" } else { " open" };
             texts.push(format!("{} {start}..{end} -{breaks}{open}", severity.name()));
+            texts.extend(aftermath.map(|it| format!("then until {} {}", it.end, it.has_ended)));
         }
         [texts.join(", "), outcome.reasons[0].clone()]
     }
@@ -178,6 +222,17 @@ mod tests {
         let [periods, reason] = course(ends(70, 85), |_, at| at < 70 || (80..150).contains(&at));
         assert_eq!(periods, "total 0..150 -0");
         assert!(reason.ends_with("for 2 min 30 s from 14:10:00 to 14:12:30"), "{reason}");
+    }
+
+    #[test]
+    fn recovery_needs_a_minute_without_a_missed_objective() {
+        let after = |seconds: &[i64]| {
+            let fails = |_: &str, at| at < 70 || seconds.contains(&at);
+            course(Edges::default(), fails)[0].replace("total 0..70 -0", "")
+        };
+        assert_eq!(after(&[135]), "");
+        assert_eq!(after(&[125, 185]), ", then until 190 true");
+        assert_eq!(after(&[95, 145, 195, 245, 295]), ", then until 300 false");
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub use account::{Account, Chain, Link};
 pub use buckets::Sample;
 pub use classification::{Classification, DowntimeKind, DowntimeReason};
 pub use component::{ComponentState, Machine, StateChange};
-pub use course::Period;
+pub use course::{Aftermath, Period};
 pub use downtime::{ControlPlanePart, Downtime, LeftoverSocket};
 pub use edges::{Edge, Edges};
 pub use event::{

@@ -138,7 +138,7 @@ state_kinds! {
     PolicyDrops         "network-policy"       Harm     "a NetworkPolicy drops the packets to {}";
     StaleEndpoints      "stale-endpoints"      Harm     "the {} Endpoints still list deleted pods";
     StaleRoutes         "stale-routes"         Harm     "requests still go to {} pods that have stopped";
-    NullEndpoints       "null"                 Harm     "Kubernetes lists the empty {} Endpoints as null, not []";
+    NullEndpoints       "null"                 Harm     "the {} Endpoints are null";
     ProxyWithoutRoutes  "mesh.namer.failed"    Harm     "new {} proxies have no routes";
     ProxyFrozen         "mesh.namer.frozen"    Harm     "{} proxies stop updating their routes";
     RoutesFrozen        "routes.frozen"        Harm     "{} stops receiving route updates";
@@ -270,7 +270,7 @@ impl State {
             StateKind::StaleEndpoints => "the {} Endpoints are updated",
             StateKind::StaleRoutes => "the last request to a stopped {} pod fails",
             StateKind::PolicyDrops => "the last dropped request to {} times out",
-            StateKind::ProxyWithoutRoutes => "all running {} proxies have routes again",
+            StateKind::ProxyWithoutRoutes => "{} has routes again",
             StateKind::BreakerOpen => "the circuit breaker stops rejecting calls to {}",
             StateKind::PodsEjected => "callers stop ejecting {} pods",
             StateKind::CertificateMissing | StateKind::CertificateExpired => {

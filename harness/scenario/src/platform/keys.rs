@@ -105,7 +105,7 @@ pub struct Allowed {
 }
 
 impl Allowed {
-    fn new(range: impl Into<String>) -> Self {
+    pub(super) fn new(range: impl Into<String>) -> Self {
         Allowed { range: range.into(), ..Allowed::default() }
     }
 
@@ -125,7 +125,7 @@ impl fmt::Display for Allowed {
 
 const SERVICE_NAME: &str = "a service name";
 
-type Parsed<T> = Result<T, Allowed>;
+pub(super) type Parsed<T> = Result<T, Allowed>;
 
 pub(super) const ZERO: Duration = Duration::ZERO;
 pub(super) const MILLISECOND: Duration = Duration::from_millis(1);

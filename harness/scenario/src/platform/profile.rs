@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::keys::{
-    DAY, HOUR, MILLISECOND, MINUTE, SECOND, ZERO, count, cpu, name, names, one_of, optional,
-    schema, share, size, size_within, switch, time,
+    Allowed, DAY, HOUR, MILLISECOND, MINUTE, Parsed, SECOND, ZERO, count, cpu, name, names, one_of,
+    optional, schema, share, size, size_within, switch, time,
 };
 
 /// The program in the pods of a service.
@@ -105,6 +105,14 @@ schema! {
         "readiness-calls" readiness_calls: Vec<String>, names;
         /// Services called during the liveness and startup probes.
         "liveness-calls" liveness_calls: Vec<String>, names;
+        /// Services called once, when a container starts. It exits if one fails.
+        "start-calls" start_calls: Vec<String>, names;
+        /// Whether a container exits if it cannot reach the Kubernetes API when it starts.
+        "start-needs-api" start_needs_api: bool = "false", switch;
+        /// A resource, such as `ingresses`, whose objects in all namespaces a container reads when it starts.
+        "start-parses" start_parses: Option<String>, optional(resource);
+        /// A CEL condition on each of those objects, as `it`. The container exits if one does not meet it.
+        "start-accepts" start_accepts: Option<String>, optional(condition);
         /// Whether the service records each request in the bank's database. By default, only `ledger` and
         /// `prepaid-ledger` do.
         "books" books: Option<bool>, |text| switch(text).map(Some);
@@ -126,7 +134,7 @@ schema! {
         "eject-failures" eject_failures: Option<u32> = "none", optional(count(1, 10_000));
         /// How long the first ejection lasts. Each further one adds as much, up to 5 minutes.
         "eject-time" eject_time: Duration = "30s", time(SECOND, HOUR);
-        /// The share of a service's pods that can be ejected together. One pod always can.
+        /// The share of a service's pods that can be ejected together. At 10 %, that needs ten pods.
         "eject-share" eject_share: f64 = "10%", share;
         /// With less than this share of the pods left, calls go to the ejected ones too.
         "eject-panic" eject_panic: f64 = "50%", share;
@@ -174,7 +182,21 @@ schema! {
     }
 }
 
+fn resource(text: &str) -> Parsed<String> {
+    Ok(text.to_owned())
+}
+
+fn condition(text: &str) -> Parsed<String> {
+    let compiled = apimachinery::custom::expression::Expression::compile(text, &["it"]);
+    compiled.map(|_| text.to_owned()).map_err(|_| Allowed::new("a CEL condition on `it`"))
+}
+
 impl Profile {
+    /// Returns whether a container can fail to start although a running one works.
+    pub fn has_start_needs(&self) -> bool {
+        !self.start_calls.is_empty() || self.start_needs_api || self.start_parses.is_some()
+    }
+
     /// Whether the service `name` books each request. Without the key, the two ledgers of the bank do.
     pub fn books_as(&self, name: &str) -> bool {
         self.books.unwrap_or(["ledger", "prepaid-ledger"].contains(&name))

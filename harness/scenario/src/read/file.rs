@@ -153,6 +153,8 @@ tables! {
         pub zones: Spanned<Vec<Spanned<String>>> => implied(json!({})),
         /// The services' namespace. Required with Kubernetes.
         pub namespace: Option<Spanned<String>>,
+        /// What installs the manifests and each [release](outages/manifests.md#releases): `kubectl` (the default) or `helm`.
+        pub deploy_tool: Option<Spanned<String>>,
         /// The number of etcd members, 1 to 9. Required, except with `world = "machines"`.
         pub etcd_members: Option<Spanned<u32>>,
         /// The functions in which real etcd members [can be stopped](real-programs/reference.md#points-and-traps).

@@ -14,8 +14,8 @@ use super::texts::Text;
 use crate::action::object::describe_object;
 use crate::error::{Problem, not_among, problem};
 use crate::manifests::{
-    ApiResource, ImageProgram, InstalledWorkload, Manifests, WebhookPort, has_foreign_address,
-    is_made_by_cluster, text,
+    ApiResource, DeployTool, ImageProgram, InstalledWorkload, Manifests, WebhookPort,
+    has_foreign_address, is_made_by_cluster, text,
 };
 use crate::platform::{Platform, Role};
 use crate::{ActionKind, ObjectAction, Selection, SystemKind, placeholder};
@@ -80,8 +80,16 @@ pub(super) fn read(
     }
     let all = || installed.iter().chain(&applied).chain(&withdrawn);
     let namespace = file.cluster.namespace.as_ref().map(|name| name.get_ref().clone());
+    let tool = match &file.cluster.deploy_tool {
+        Some(name) if name.get_ref() == "helm" => DeployTool::Helm,
+        Some(name) if name.get_ref() != "kubectl" => {
+            return Err(problem(name.span(), "`deploy-tool` is `kubectl` or `helm`"));
+        }
+        _ => DeployTool::Kubectl,
+    };
     let mut manifests = Manifests {
         is_given: own.is_some(),
+        tool,
         namespace: namespace.unwrap_or_default(),
         custom: all().flat_map(|it| ApiResource::defined_by(&it.object)).collect(),
         images: images(file)?,

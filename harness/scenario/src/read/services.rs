@@ -15,8 +15,8 @@ use crate::{Scenario, Service, suggest};
 /// The keys of a service that a manifest decides.
 const OF_MANIFEST: [&str; 6] =
     ["deployed", "cpu-request", "cpu-limit", "memory-request", "memory-limit", "priority"];
-pub(super) const CALLS: [&str; 4] =
-    ["calls", "optional-calls", "readiness-calls", "liveness-calls"];
+pub(super) const CALLS: [&str; 5] =
+    ["calls", "optional-calls", "readiness-calls", "liveness-calls", "start-calls"];
 
 /// Returns the services of the tables, and behind them the other workloads of the manifests.
 pub(super) fn read(
@@ -110,6 +110,21 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
                 "readiness-calls" | "liveness-calls" if !manifests.has_service(name) => {
                     format!("`{key}` needs a service whose manifest defines the probe")
                 }
+                _ if key.starts_with("start-")
+                    && key != "start-time"
+                    && !manifests.has_service(name) =>
+                {
+                    format!("`{key}` needs a service with a manifest")
+                }
+                "start-parses"
+                    if let Some(word) = &profile.start_parses
+                        && manifests.resource(word).is_none() =>
+                {
+                    format!("the resource `{word}` is unknown")
+                }
+                "start-accepts" if !written.contains_key("start-parses") => {
+                    "`start-accepts` needs `start-parses`".to_owned()
+                }
                 _ => continue,
             };
             return Err(problem(value.span(), wrong));
@@ -119,11 +134,12 @@ pub(super) fn check(file: &File, scenario: &Scenario) -> Result<(), Problem> {
             &profile.optional_calls,
             &profile.readiness_calls,
             &profile.liveness_calls,
+            &profile.start_calls,
         ];
         for (key, list) in CALLS.into_iter().zip(lists) {
             for callee in list {
                 check_callee(scenario, callee, written[key].span())?;
-                if key.ends_with("ness-calls") {
+                if !["calls", "optional-calls"].contains(&key) {
                     continue;
                 }
                 if reaches(&graph, callee, name) {

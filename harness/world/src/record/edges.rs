@@ -24,7 +24,10 @@ pub(super) fn add(outcome: &mut Outcome, figures: &Figures, scenario: &Scenario)
     let outages = outcome.outages_or_degradation(scenario);
     let mut edges = Edges::default();
     for boundary in BTreeSet::from_iter(outages.iter().map(|outage| outage.start)) {
-        let starts = outages.iter().filter(|outage| outage.start == boundary).map(start);
+        let starts = outages
+            .iter()
+            .filter(|outage| outage.start == boundary)
+            .map(|outage| start(outage, figures));
         edges
             .starts
             .extend(starts.min().filter(|at| *at > boundary).map(|at| Edge { boundary, at }));
@@ -69,11 +72,20 @@ fn before_gap(gaps: &[std::ops::Range<f64>], boundary: i64, end: f64) -> f64 {
 }
 
 /// Returns when the last step behind an outage's first failures acted, if that was in its first bucket.
-fn start(outage: &OutagePeriod) -> i64 {
+fn start(outage: &OutagePeriod, figures: &Figures) -> i64 {
+    let bucket = outage.start as f64..(outage.start + WIDTH) as f64;
+    let requests = outage.journeys.iter().flat_map(|journey| figures.timings(&journey.name));
+    let failed = requests.filter(|request| !request.is_ok && bucket.contains(&request.began));
+    let mut failed = Vec::from_iter(failed.map(|request| request.ended));
+    failed.sort_by(f64::total_cmp);
+    // A later step has only joined the outage. The very first failures can be chance.
+    let begun = failed.get(failed.len() / 4).map_or(i64::MAX, |at| *at as i64);
     let first = outage.account.iter().filter_map(|account| account.chains.first());
     let steps = first.flat_map(|chain| &chain.links).filter(|link| link.is_action());
     let times = steps.map(|link| link.at.floor() as i64);
-    times.filter(|at| *at <= outage.start + WIDTH && *at < outage.end).fold(outage.start, i64::max)
+    times
+        .filter(|at| *at <= begun.min(outage.start + WIDTH) && *at < outage.end)
+        .fold(outage.start, i64::max)
 }
 
 /// Ends an outage with a run that is stopped in it. Its last requests have no result, so the last

@@ -187,6 +187,7 @@ async fn run_cluster(
         listed_members: members,
         applications: Arc::new(generated_objects::as_deployed(scenario, &applications)),
         deployed: Arc::default(),
+        last_applied: Arc::default(),
         scenario: scenario.clone(),
         workers,
         images,
@@ -200,6 +201,7 @@ async fn run_cluster(
     };
     start_warm_up_rules(request, &runner, &staff);
     stop.limit(world, context.deploy_bank(&mesh)).await.transpose()?;
+    context.images.is_installed.store(true, std::sync::atomic::Ordering::Relaxed);
     // A step can bring its container later.
     let has_later =
         stop.is_reached() || scenario.steps().any(|step| matches!(step.action, Action::Object(_)));

@@ -80,9 +80,18 @@ pub(crate) async fn run(container: Arc<Container>, config: ServiceConfig) -> Res
     let tasks = env.tasks();
     let listener = listen(&env, config.port).await?;
     let pod = Arc::new(Pod::new(container.clone(), config));
+    let abandoned = Arc::new(env.tasks());
     let answer = move |incoming| {
-        let pod = pod.clone();
-        async move { pod.answer(incoming).await }
+        let (pod, abandoned) = (pod.clone(), abandoned.clone());
+        async move {
+            // The server drops a request whose caller has left. Its pending call still has to count as a failure.
+            if pod.outliers.is_none() || pod.container.profile.cancels {
+                return pod.answer(incoming).await;
+            }
+            let (sender, receiver) = tokio::sync::oneshot::channel();
+            abandoned.spawn(async move { _ = sender.send(pod.answer(incoming).await) });
+            receiver.await.expect("the task lives as long as this request")
+        }
     };
     let cost = |path: &str| {
         u32::from(!["/healthz", "/metrics", GOAWAY_PATH, HANDSHAKE_PATH].contains(&path))

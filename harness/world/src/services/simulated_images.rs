@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures_util::future::try_join;
@@ -27,6 +28,7 @@ use super::pods::{dns, template};
 use super::service::{self, ServiceConfig};
 use crate::base::api_endpoint::ApiEndpoint;
 use crate::base::topology::{Topology, Worker, port};
+use crate::services::pods::start::Needs;
 use harness_scenario::platform::{Profile, Role};
 use harness_scenario::{Scenario, Workload};
 
@@ -67,6 +69,8 @@ pub struct Images {
     pub(crate) directory: Option<Arc<Directory>>,
     /// What the containers of each worker share.
     specs: BTreeMap<String, Spec>,
+    /// Whether the first pods have started.
+    pub(crate) is_installed: Arc<AtomicBool>,
 }
 
 impl Images {
@@ -80,7 +84,22 @@ impl Images {
         let mechanisms = Mechanisms::of(scenario);
         let directory =
             (!scenario.has_mesh()).then(|| Directory::of(scenario, topology, mechanisms));
+        let (shared, is_installed) = (Arc::new(scenario.clone()), Arc::<AtomicBool>::default());
+        let (workload, database) =
+            (Arc::new(scenario.workload.clone()), topology.database.port(port::WEB));
         let spec = |worker: &Worker| {
+            let needs = Needs {
+                scenario: shared.clone(),
+                server: ApiEndpoint { address: topology.api(), release: topology.release },
+                config: ServiceConfig {
+                    name: String::new(),
+                    port: 0,
+                    proxy: worker.host.port(port::MESH),
+                    database,
+                    workload: workload.clone(),
+                },
+                is_installed: is_installed.clone(),
+            };
             let memory = NodeMemory::new(topology.nodes.as_ref().map(|nodes| nodes.memory));
             (
                 worker.host.name.clone(),
@@ -89,6 +108,7 @@ impl Images {
                     cores: topology.worker_cores(),
                     memory,
                     routes: directory.clone().map(|it| Routes::new(it, &worker.host)),
+                    needs: Some(Arc::new(needs)),
                     ..Spec::default()
                 },
             )
@@ -103,9 +123,10 @@ impl Images {
             attachments: Attachments::new(topology, scenario),
             apiserver: topology.api(),
             release: topology.release,
-            database: topology.database.port(port::WEB),
+            database,
             applications: applications.clone(),
-            workload: Arc::new(scenario.workload.clone()),
+            workload,
+            is_installed,
         }
     }
 

@@ -4,6 +4,7 @@
 //! monitor, the apiservers and the admin pages of the proxies ([`observe`]). They act through the
 //! apiserver ([`execute`]) or directly on masters and etcd machines, as over SSH ([`Machines`]).
 
+mod apply;
 mod change;
 mod execute;
 mod maintenance;
@@ -73,6 +74,8 @@ pub struct StaffContext {
     pub applications: Arc<Vec<Application>>,
     /// The services that exist, with their number of replicas if it is known.
     pub deployed: Arc<Lock<BTreeMap<String, Option<u32>>>>,
+    /// What was last applied at each path. kubectl would keep that in an annotation.
+    pub(crate) last_applied: Arc<Lock<BTreeMap<String, Value>>>,
     pub(crate) scenario: Arc<Scenario>,
     pub(crate) workers: Arc<Workers>,
     pub(crate) images: Arc<Images>,

@@ -32,7 +32,7 @@ const REGISTER_BACKOFF_MAX: Duration = Duration::from_secs(7);
 const PLATFORM: [(&str, &str); 2] =
     [("kubernetes.io/os", "linux"), ("kubernetes.io/arch", "amd64")];
 
-/// Registers the node and sends heartbeats forever.
+/// Registers the node and sends heartbeats forever. If the Node is deleted, only the next start creates it again.
 pub(super) async fn run(node: Arc<Node>, config: Config) {
     let mut pause = REGISTER_BACKOFF;
     let mut ready_since = format_time(node.env.wall());
@@ -53,10 +53,6 @@ pub(super) async fn run(node: Arc<Node>, config: Config) {
                 Ok(()) => {
                     node.throttle.clear("report");
                     break;
-                }
-                // The object was deleted: create it again, as a restarted kubelet would.
-                Err(error) if error.is_not_found() && attempt > 1 => {
-                    let _ = register(&node, &config, &ready_since).await;
                 }
                 Err(error) => {
                     if closes_dead_connections && attempt > 1 {

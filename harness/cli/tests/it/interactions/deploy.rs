@@ -89,6 +89,11 @@ fn immutable_fields_fail_but_what_kubectl_accepts_does_not() {
     );
     assert!(words(&page).contains("field is immutable"), "{page}");
     assert_eq!(page.matches("to accept").count(), 3, "{page}");
+    let workloads = result["workloads"].as_array().expect("a list").iter();
+    let changes = workloads.flat_map(|it| it["changes"].as_array().expect("a list"));
+    let mut of_rejected = changes.filter(|it| it["object"] == "deployment/web").peekable();
+    assert!(of_rejected.peek().is_some(), "{result}");
+    assert!(of_rejected.all(|it| it["untested"].is_null()), "{result}");
 }
 
 #[test]
@@ -138,7 +143,10 @@ fn wrong_port_fails_without_any_fault() {
     ] {
         application.change(&objects, &["web", "api"]);
         let page = words(&compare(&application, "", 1).0);
-        assert!(page.contains("fail without any fault") && page.contains(expected), "{page}");
+        assert!(
+            page.contains("this pull request does not start") && page.contains(expected),
+            "{page}"
+        );
     }
 }
 
@@ -169,6 +177,7 @@ fn untested_changes_are_in_every_report_and_never_ok() {
     shop.change(&web, &["web"]);
     let (page, result) = compare(&shop, "--junit junit.xml --markdown comment.md", 0);
     assert_eq!(result["workloads"][0]["verdict"], "untested");
+    assert_eq!(result["workloads"][0]["experiments"], json!([]), "no run could differ");
     let junit = shop.folder.read("junit.xml");
     assert!(junit.contains(r#"skipped="1""#), "{junit}");
     for report in [page, junit, shop.folder.read("comment.md")].map(|report| words(&report)) {
@@ -186,5 +195,53 @@ fn untested_changes_are_in_every_report_and_never_ok() {
         "shop.toml",
         &(shop.folder.read("shop.toml") + "service = [{ name = 'web', memory = '100Mi' }]"),
     );
-    assert!(compare(&shop, "", 1).0.contains("fail without any fault"));
+    assert!(compare(&shop, "", 1).0.contains("this pull request does not start"));
+}
+
+#[test]
+fn change_that_cannot_start_is_a_finding_with_a_comment() {
+    let webhook = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration",
+        "metadata": { "name": "injector" },
+        "webhooks": [{
+            "name": "inject.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "clientConfig": { "service": { "name": "injector", "namespace": "shop" } },
+            "rules": [{ "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"] }],
+        }],
+    });
+    let mut objects = shop("http://api");
+    objects[2].pointer_mut(CONTAINER).expect("api")["ports"] = json!([{ "containerPort": 8080 }]);
+    let application = application(&objects, &["web", "api"]);
+    let [mut moved_target, mut moved_probe] = [objects.clone(), objects.clone()];
+    moved_target[3]["spec"]["ports"][0]["targetPort"] = json!(8081);
+    moved_probe[2].pointer_mut(CONTAINER).expect("api")["readinessProbe"]["tcpSocket"]["port"] =
+        json!(8082);
+    for (changed, reason) in [
+        (objects[..2].to_vec(), "api"),
+        (objects[..3].to_vec(), "api"),
+        (moved_target, "uses port 8081"),
+        (moved_probe, "uses port 8082"),
+        ([objects.clone(), vec![webhook]].concat(), "blocks all new pods"),
+    ] {
+        application.change(&changed, &["web", "api"]);
+        let (page, result) = compare(&application, "--markdown comment.md", 1);
+        assert!(result["broken"].as_str().expect(&page).contains(reason), "{page}");
+        let comment = application.folder.read("comment.md");
+        assert!(comment.contains("this pull request does not start"), "{comment}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn object_that_only_new_pods_cannot_parse_fails() {
+    let route = |name: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name } });
+    let web = deployment("web", 1);
+    let application = application(&web, &["web"]);
+    for (name, status) in [("bad-route", 1), ("good-route", 0)] {
+        application.change(&[web.clone(), vec![route(name)]].concat(), &["web"]);
+        let needs = "service = [{ name = 'web', start-parses = 'configmaps', start-accepts = \"it.metadata.name != 'bad-route'\" }]";
+        application.folder.write("shop.toml", &(application.folder.read("shop.toml") + needs));
+        let page = words(&compare(&application, "", status).0);
+        assert_eq!(page.contains("cannot parse configmap/bad-route"), status == 1, "{page}");
+    }
 }

@@ -196,7 +196,8 @@ fn comparison_that_checks_nothing_does_not_pass() {
     shop.change(&web, &["web"]);
     let page = shop.folder.output(&format!("{CHECK} --against healthy.toml --junit junit.xml"), 1);
     assert!(
-        page.contains("fail without any fault") && page.contains("service/web: no longer"),
+        page.contains("this pull request does not start")
+            && page.contains("service/web: no longer"),
         "{page}"
     );
     assert!(shop.folder.read("junit.xml").contains(r#"failures="1""#));
@@ -225,19 +226,11 @@ fn result_of_release_0_5_supplies_the_earlier_manifests() {
 }
 
 #[test]
-fn new_undeclared_port_does_not_pass() {
-    let mut web = deployment("web", 1);
-    let container = "/spec/template/spec/containers/0";
-    web[0].pointer_mut(container).expect("a container")["ports"] =
-        json!([{ "containerPort": 8080 }]);
-    let shop = application(&web, &["web"]);
-    web[1]["spec"]["ports"][0]["targetPort"] = json!(8081);
-    shop.change(&web, &["web"]);
-    assert!(
-        shop.folder
-            .output(&format!("{CHECK} --against before.yaml"), 2)
-            .contains("now uses port 8081")
-    );
+fn check_that_cannot_run_still_writes_its_comment() {
+    let shop = application(&deployment("web", 1), &["web"]);
+    shop.folder.output(&format!("{CHECK} --against missing.yaml --markdown new.md"), 2);
+    let comment = shop.folder.read("new.md");
+    assert!(comment.contains("did not complete") && comment.contains("missing.yaml"), "{comment}");
 }
 
 #[test]

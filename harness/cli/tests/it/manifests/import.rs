@@ -105,3 +105,36 @@ fn new_and_check_warn_of_a_database_in_an_empty_dir() {
         );
     }
 }
+
+#[test]
+fn address_in_a_secret_is_a_call_but_stays_hidden() {
+    let from_secret = "envFrom: [{secretRef: {name: keys}}]";
+    let from_key = "env: [{name: CART, valueFrom: {secretKeyRef: {name: keys, key: CART}}}]";
+    for (keys, data) in [
+        (from_secret, "stringData: {CART: 'http://me:hush@cart/a'}"),
+        (from_key, "stringData: {CART: 'http://me:hush@cart/a'}"),
+        (from_secret, "data: {CART: aHR0cDovL21lOmh1c2hAY2FydC9h}"),
+        (from_key, "data: {CART: aHR0cDovL21lOmh1c2hAY2FydC9h}"),
+    ] {
+        let secret = format!("{{apiVersion: v1, kind: Secret, metadata: {{name: keys}}, {data}}}");
+        let Imported { text, notes, .. } =
+            import("secret", &format!("{}---\n{secret}", with_web(keys)));
+        assert!(notes.contains("guessed calls from web: cart"), "{keys} {data}: {notes}");
+        assert!(!(text + &notes).contains("hush"), "{keys} {data}");
+    }
+}
+
+#[test]
+fn entry_point_is_chosen_by_its_port_and_not_by_the_alphabet() {
+    for port in [80, 443] {
+        let objects = ["a", "b", "c", "d", "e", "f", "front"].into_iter().flat_map(|name| {
+            let mut objects = crate::interactions::application::deployment(name, 1);
+            objects[1]["spec"]["ports"][0]["port"] =
+                if name == "front" { port } else { 9000 }.into();
+            objects
+        });
+        let manifest = Vec::from_iter(objects.map(|it| format!("{it}\n"))).join("---\n");
+        let Imported { text, .. } = import("entry", &manifest);
+        assert!(text.contains(r#"path = ["front"]"#), "{text}");
+    }
+}

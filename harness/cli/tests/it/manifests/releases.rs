@@ -1,5 +1,8 @@
 //! The action `release`: hooks, the deletion of old objects, and the ports of new pods.
 
+use std::process::Command;
+
+use harness_env::real::Machine;
 use harness_scenario::Outcome;
 use harness_scenario::outcome::{Severity, StepResult};
 
@@ -35,6 +38,10 @@ fn release(name: &str, old: &str, new: &str, later: &str) -> Outcome {
         Shop::with(name, &format!("service = [{{ name = 'web', calls = ['api'] }}]\n{steps}"));
     shop.write("shop.yaml", old);
     shop.write("new.yaml", new);
+    outcome_of(&shop)
+}
+
+fn outcome_of(shop: &Shop) -> Outcome {
     let json = shop.folder.join("outcome.json");
     shop.prints("run", &["--json", &json.to_string_lossy()], &[]);
     Outcome::from_json(&std::fs::read_to_string(json).expect("a file")).expect("an outcome")
@@ -96,4 +103,94 @@ fn wrong_port_in_a_config_map_reaches_only_new_pods() {
     };
     assert_eq!(severity(1), Severity::Ok);
     assert!(severity(2) > Severity::Ok);
+}
+
+const WEB: &str = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}},
+ template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: 'web:1', env: [{name: MODE, value: a}]}]}}}}
+";
+
+/// Starts a control plane for the rest of the test, and returns its URL.
+fn start_apiserver() -> String {
+    let (sender, address) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        runtime.block_on(async {
+            let machine = Machine::new("test", std::env::temp_dir()).with_ip([127, 0, 0, 1].into());
+            let listener = machine.env().listen_port(0).await.expect("a free port");
+            sender.send(listener.local_addr()).expect("the test waits");
+            mini_apiserver::cluster::Local::new()
+                .run(listener, std::future::pending())
+                .await
+                .expect("it serves");
+        });
+    });
+    format!("http://{}", address.recv().expect("it listens"))
+}
+
+#[test]
+#[ignore = "slow"]
+fn release_has_the_result_of_the_real_kubectl_and_helm() {
+    if !test_support::requires("kubectl") || !test_support::requires("helm") {
+        return;
+    }
+    let url = start_apiserver();
+    let changes = [
+        ("replicas: 3,", "", 6, [Some(1), Some(6)]),
+        ("web:1", "web:2", 6, [Some(3), None]),
+        ("replicas: 3,", "replicas: 3, strategy: {type: Recreate},", 3, [Some(3), None]),
+        ("value: a}", "value: a}, {name: MODE, value: b}", 3, [Some(3), None]),
+    ];
+    for (number, (old, new, scaled, expected)) in changes.into_iter().enumerate() {
+        for (tool, expected) in ["kubectl", "helm"].into_iter().zip(expected) {
+            let scale = |at, replicas| {
+                step(at, &format!("action = 'scale'\nservice = 'web'\nreplicas = {replicas}"))
+            };
+            let release = step("+10s", "action = 'release'\nmanifest = 'new.yaml'");
+            let shop = Shop::with(
+                "real-tools",
+                &(scale("+1s", scaled) + &release + &scale("+30s", expected.unwrap_or(scaled))),
+            );
+            let scenario =
+                std::fs::read_to_string(&shop.file).expect("a file").replace("+90s", "+40s");
+            shop.write(
+                "shop.toml",
+                &scenario.replace("zones =", &format!("deploy-tool = '{tool}', zones =")),
+            );
+            shop.write("shop.yaml", WEB);
+            shop.write("new.yaml", &WEB.replace(old, new));
+
+            let space = format!("{tool}-{number}");
+            let script = format!(
+                "set -e; k() {{ kubectl -s {url} -n {space} \"$@\"; }}
+                 helm() {{ cp $1 chart/templates/all.yaml; command helm upgrade --install --kube-apiserver {url} -n {space} web chart; }}
+                 kubectl_apply() {{ k apply -f $1; }}; helm_apply() {{ helm $1; }}
+                 mkdir -p chart/templates; echo '{{apiVersion: v2, name: web, version: 1.0.0}}' >chart/Chart.yaml
+                 k create namespace {space}; {tool}_apply shop.yaml; k scale deployment web --replicas {scaled}
+                 if {tool}_apply new.yaml; then k get deployment web -o 'jsonpath=replicas {{.spec.replicas}}'; fi"
+            );
+            let mut shell = Command::new("sh");
+            let real = shell
+                .args(["-c", &script])
+                .current_dir(&shop.folder)
+                .env("HOME", &shop.folder)
+                .env_remove("KUBECONFIG");
+            let real = real.output().expect("a shell");
+            let printed = String::from_utf8_lossy(&real.stdout);
+            let replicas =
+                printed.rsplit_once("replicas ").and_then(|(_, count)| count.parse().ok());
+            assert!(real.status.success() && replicas == expected, "{tool}, {new}: {real:?}");
+
+            let steps = outcome_of(&shop).steps;
+            assert_eq!(
+                steps[1].result == StepResult::Failed,
+                expected.is_none(),
+                "{tool}, {new}: {}",
+                steps[1].why
+            );
+            assert_eq!(steps[2].result, StepResult::NoEffect, "{tool}, {new}: the replicas differ");
+        }
+    }
 }

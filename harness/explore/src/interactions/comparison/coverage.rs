@@ -15,6 +15,7 @@ use super::ownership::is_custom;
 use super::result::{Change, Comparison, Verdict};
 use crate::interactions::fixes::Workload;
 use crate::interactions::objects::{key, text};
+use crate::interactions::restart::parsed_kinds;
 use crate::interactions::stage::Stage;
 
 const UNMODELLED: &str = "no experiment depends on it";
@@ -91,6 +92,7 @@ impl<'c> Coverage<'c> {
                 self.selected_by_add_on(rest, field).or_else(|| metadata(kind, rest))
             }
             (_, ["apiVersion" | "kind"]) => None,
+            _ if parsed_kinds(self.scenario).iter().any(|it| it == kind) => None,
             ("Deployment" | "StatefulSet" | "DaemonSet", ["spec", rest @ ..]) => {
                 self.workload(object, rest, field)
             }
@@ -285,9 +287,15 @@ fn metadata(kind: &str, keys: &[&str]) -> Untested {
 }
 
 /// Marks the changes as not tested that apply to no workload whose losses were compared.
-pub(super) fn mark_uncompared(comparison: &mut Comparison) {
+pub(super) fn mark_uncompared(comparison: &mut Comparison, scenario: &Scenario) {
     let compared = comparison.with(Verdict::Ok).flat_map(|workload| workload.changes.clone());
-    let compared = Vec::from_iter(compared);
+    // The restart of all pods has tested these.
+    let parsed = parsed_kinds(scenario);
+    let is_parsed = |change: &Change| {
+        parsed.iter().any(|kind| change.object.starts_with(&format!("{}/", kind.to_lowercase())))
+    };
+    let others = comparison.other_changes.iter().filter(|change| is_parsed(change));
+    let compared = Vec::from_iter(compared.chain(others.cloned()));
     let mark = |changes: &mut Vec<Change>, reason: &str| {
         for change in
             changes.iter_mut().filter(|change| !change.is_label && !compared.contains(change))
@@ -318,4 +326,14 @@ pub(super) fn mark_uncompared(comparison: &mut Comparison) {
         }
     }
     mark(&mut comparison.other_changes, "it applies to no workload");
+}
+
+/// The deploy has tested the fields of an object that the apiserver rejects.
+pub(super) fn mark_rejected(comparison: &mut Comparison) {
+    let rejected =
+        Vec::from_iter(comparison.deploy.iter().flat_map(|deploy| deploy.newly_rejected()));
+    let owned = comparison.workloads.iter_mut().flat_map(|workload| &mut workload.changes);
+    for change in owned.chain(&mut comparison.other_changes) {
+        change.untested.take_if(|_| rejected.iter().any(|object| **object == change.object));
+    }
 }

@@ -64,12 +64,7 @@ impl<'l, 'r> Laboratory<'l, 'r> {
     ) -> Result<Self, Failure> {
         open(&versions.before.scenario).map_err(Failure::Invalid)?.expect_bounded_runs(estimate);
         let check = |version| {
-            healthy_run(versions.stage(version), open).map_err(|error| match error {
-                SearchError::Unhealthy(why) | SearchError::Failed(why) => {
-                    Failure::Run(version, why)
-                }
-                SearchError::Invalid(why) => Failure::Invalid(why),
-            })
+            healthy_run(versions.stage(version), open).map_err(|it| Failure::of(version, it))
         };
         let before = check(Version::Earlier)?;
         let after = check(Version::Current)?;
@@ -83,10 +78,14 @@ impl<'l, 'r> Laboratory<'l, 'r> {
     }
 
     /// Compares the deploy with a rollout of the same workloads. Both start from the earlier version.
-    pub fn deploy(&self, deployment: Deployment) -> Result<Contrast, Failure> {
+    pub fn deploy(&self, deployment: Deployment, can_differ: bool) -> Result<Contrast, Failure> {
         let Deployment { stage, rollout, change, unmeasured } = deployment;
         let counts_loss = unmeasured.is_none();
-        let task = Task { operation: Operation::Deploy, is_changed: counts_loss, counts_loss };
+        let task = Task {
+            operation: Operation::Deploy,
+            is_changed: counts_loss && can_differ,
+            counts_loss,
+        };
         let before = Bench::new(&self.before, Version::Earlier, stage.clone(), vec![rollout]);
         let after = Bench::new(&self.before, Version::Current, stage, vec![change]);
         let contrast =
@@ -206,6 +205,15 @@ impl<'l, 'r> Laboratory<'l, 'r> {
         let contrasts =
             all.iter().enumerate().map(|(n, series)| series.conclude(after, n, tasks[n]));
         Ok(Some(contrasts.collect::<Result<_, _>>()?))
+    }
+}
+
+impl Failure {
+    pub(super) fn of(version: Version, error: SearchError) -> Self {
+        match error {
+            SearchError::Unhealthy(why) | SearchError::Failed(why) => Failure::Run(version, why),
+            SearchError::Invalid(why) => Failure::Invalid(why),
+        }
     }
 }
 

@@ -4,12 +4,14 @@
 //!
 //! * `matching` pairs the workloads, also after a rename, and `versions` installs both sides in one order.
 //! * `changes` finds the fields that differ, with `diff`, `ownership` and `locations`. `coverage` says which are tested.
+//! * `defects` finds what is wrong without a run.
 //! * `deployment` and `operation` define the experiments, and `layout` places their pods.
 //! * `experiments` runs them on a `bench` for each version, and `growth` decides whether a loss has grown.
 
 mod bench;
 mod changes;
 mod coverage;
+mod defects;
 mod deployment;
 mod diff;
 mod experiments;
@@ -25,11 +27,10 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-use harness_scenario::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::manifests::Manifests;
 use harness_scenario::{Calls, Source};
 
 use super::call_graph::is_reached;
-use super::fixes::Workload;
 use super::runner::Open;
 use super::search::{Options, SearchError};
 use super::stage::Stage;
@@ -63,9 +64,6 @@ pub fn compare(
             "--against: the earlier manifests do not fit the scenario: {why}"
         ))
     })?;
-    for (before, after) in pairs.iter().filter_map(|pair| pair.before.zip(pair.after)) {
-        check_ports(&earlier, before, after)?;
-    }
     let sides =
         Sides { earlier: &earlier, current: stage, pairs: &pairs, files: &Files::of(written) };
     let mut comparison = Comparison {
@@ -76,7 +74,11 @@ pub fn compare(
         ..Comparison::default()
     };
     sides.list_changes(&[], &mut comparison);
-    match run_experiments(&sides, &versions, options, open, &mut comparison) {
+    let result = match defects::first(&earlier, current, &pairs) {
+        Some(why) => Err(Failure::Run(Version::Current, why)),
+        None => run_experiments(&sides, &versions, options, open, &mut comparison),
+    };
+    match result {
         Ok(()) => comparison.accept(&stage.scenario.accepted),
         Err(Failure::Run(Version::Current, why)) => comparison.broken = Some(why),
         Err(Failure::Run(Version::Earlier, why)) => return Err(SearchError::Unhealthy(why)),
@@ -134,38 +136,44 @@ fn run_experiments(
             subjects.push(Subject { name: workload.name.clone(), earlier_name, is_changed });
         }
     }
-    let laboratory = Laboratory::new(
-        versions,
-        experiments::estimate(&subjects, options.confirm),
-        options,
-        open,
-    )?;
+    // The versions then differ only in what no run depends on. The apiserver can still reject that.
+    let can_differ = |comparison: &Comparison| {
+        comparison.changes().iter().any(|it| it.untested.is_none() && !it.is_label)
+    };
+    let examined = if can_differ(comparison) { &subjects[..] } else { &[] };
+    let laboratory =
+        Laboratory::new(versions, experiments::estimate(examined, options.confirm), options, open)?;
     sides.list_changes(&laboratory.assumptions, comparison);
     if !comparison.changes().is_empty() {
         let deployment = deployment::prepare(versions, sides.earlier, stage, sides.pairs);
-        comparison.deploy = Some(laboratory.deploy(deployment.map_err(Failure::Invalid)?)?);
+        let deployment = deployment.map_err(Failure::Invalid)?;
+        comparison.deploy = Some(laboratory.deploy(deployment, !examined.is_empty())?);
+        comparison.restart_hazard = new_hazard(versions, options, open)?;
     }
-    laboratory.examine(&subjects, &mut comparison.workloads)?;
-    coverage::mark_uncompared(comparison);
+    laboratory.examine(examined, &mut comparison.workloads)?;
+    for workload in comparison
+        .workloads
+        .iter_mut()
+        .filter(|it| examined.is_empty() && it.verdict == Verdict::NotRunning)
+    {
+        workload.verdict = Verdict::Ok;
+    }
+    coverage::mark_uncompared(comparison, &stage.scenario);
+    coverage::mark_rejected(comparison);
     Ok(())
 }
 
-/// A run assumes that a pod listens on the undeclared ports in its manifest, so it would pass a new wrong port.
-fn check_ports(
-    earlier: &Manifests,
-    before: &InstalledWorkload,
-    after: &InstalledWorkload,
-) -> Result<(), SearchError> {
-    let container = Workload::of(earlier, &before.service).expect("a matched workload").container();
-    let had_ports = container["ports"].get(0).is_some();
-    match after.assumed_ports.difference(&before.assumed_ports).next().filter(|_| had_ports) {
-        Some(port) => Err(SearchError::Invalid(format!(
-            "cannot compare {}: a probe or its Service now uses port {port}, which it does not declare. Correct \
-             the port, or add it to the container's `ports` if the program listens there",
-            after.service
-        ))),
-        None => Ok(()),
-    }
+fn new_hazard(
+    versions: &Versions,
+    options: &Options,
+    open: Open<'_, '_>,
+) -> Result<Option<String>, Failure> {
+    let hazard = |version| {
+        super::restart::hazard(versions.stage(version), options, open)
+            .map_err(|it| Failure::of(version, it))
+    };
+    let Some(why) = hazard(Version::Current)? else { return Ok(None) };
+    Ok(hazard(Version::Earlier)?.is_none().then_some(why))
 }
 
 impl ComparedWorkload {

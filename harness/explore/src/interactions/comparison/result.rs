@@ -17,6 +17,8 @@ pub struct Comparison {
     pub seed: u64,
     /// Why the current manifests fail without any fault. No workload is compared then.
     pub broken: Option<String>,
+    /// Why only the current manifests would not come back if all their pods were replaced.
+    pub restart_hazard: Option<String>,
     /// The deploy of the current manifests, against a rollout of the same workloads. None if nothing has changed.
     pub deploy: Option<Contrast>,
     /// The workloads of both versions, the worse ones first.
@@ -174,7 +176,9 @@ impl Comparison {
 
     /// Returns whether the check fails.
     pub fn fails(&self) -> bool {
-        self.broken.is_some() || self.contrasts().any(|contrast| contrast.is_worse)
+        self.broken.is_some()
+            || self.restart_hazard.is_some()
+            || self.contrasts().any(|contrast| contrast.is_worse)
     }
 
     /// Lets the regressions pass that these acceptances cover, and warns about those that cover none.

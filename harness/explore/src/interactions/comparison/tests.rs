@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::interactions::Timing;
+use crate::interactions::fixes::Workload;
 use crate::interactions::objects::read_instead;
 
 /// Returns a Deployment and its Service.

@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 
 use harness_scenario::Calls;
-use harness_scenario::manifests::{InstalledWorkload, Manifests};
+use harness_scenario::manifests::{InstalledWorkload, Manifests, texts_below};
 use serde_json::Value;
 
 use super::matching::{self, Pair};
 use crate::interactions::call_graph::is_reached;
 use crate::interactions::fixes::Workload;
 use crate::interactions::objects::{self, identity, text};
+use crate::interactions::restart::parsed_kinds;
 use crate::interactions::stage::Stage;
 
 /// The kinds that a pod can wait for. `anatomy new` generates them for the current manifests only.
@@ -80,6 +81,13 @@ pub(super) fn both(
     let mut needed = Vec::from_iter(
         current.objects.iter().filter(|object| PREREQUISITES.contains(&text(&object["kind"]))),
     );
+    // An object that pods parse can be the change's defect, so it is borrowed only if an earlier object names it.
+    let parsed = parsed_kinds(&stage.scenario);
+    let named = Vec::from_iter(earlier.objects.iter().flat_map(|object| texts_below(object, &[])));
+    needed.retain(|object| {
+        parsed.iter().all(|kind| object["kind"] != **kind)
+            || named.contains(&text(&object["metadata"]["name"]))
+    });
     for pair in pairs {
         let Some(after) = pair.after.and_then(|after| Workload::of(current, &after.service)) else {
             continue;

@@ -26,9 +26,15 @@ const LABEL_WIDTH: usize = 14;
 pub fn headline(comparison: &Comparison) -> String {
     let scenario = &comparison.scenario;
     if comparison.broken.is_some() {
-        return format!("{scenario}: the current manifests fail without any fault");
+        return format!("{scenario}: this pull request does not start, or fails without any fault");
     }
     let mut parts = Vec::new();
+    parts.extend(
+        comparison
+            .restart_hazard
+            .as_ref()
+            .map(|_| "it would not come back after a restart".to_owned()),
+    );
     if let Some(deploy) = comparison.deploy.as_ref().filter(|deploy| deploy.is_worse) {
         let result = if deploy.after.blocked.is_some() { "fails" } else { "loses requests" };
         parts.push(format!("the deploy {result}"));

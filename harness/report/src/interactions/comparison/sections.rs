@@ -30,9 +30,13 @@ pub(super) fn all(comparison: &Comparison) -> Vec<Section> {
         let mut rows = vec![Row { label: "why", text: why.clone() }];
         // Any of them may be the cause.
         rows.extend(listed(comparison.changes(), usize::MAX));
-        return vec![Section { title: "Nothing could be compared".to_owned(), fails: true, rows }];
+        return vec![Section { title: "What fails".to_owned(), fails: true, rows }];
     }
-    let mut sections = Vec::new();
+    let mut sections = Vec::from_iter(comparison.restart_hazard.clone().map(|text| Section {
+        title: "After a restart of all pods".to_owned(),
+        fails: true,
+        rows: vec![Row { label: "why", text }],
+    }));
     if let Some(deploy) = &comparison.deploy {
         let rows =
             [result(deploy)].into_iter().chain(next_steps(std::slice::from_ref(deploy), None));
@@ -109,7 +113,7 @@ fn is_notable(contrast: &Contrast) -> bool {
     contrast.is_worse
         || contrast.accepted.is_some()
         || after.blocked.is_some()
-        || after.stays_down
+        || after.stays_down && !before.stays_down
         || after.loss > before.loss && amount(after.loss) != amount(before.loss)
 }
 

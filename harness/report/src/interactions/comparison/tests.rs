@@ -77,7 +77,6 @@ fn each_rise_has_its_reason_and_unchanged_workloads_are_folded() {
                     seeds have one
       pod killed    1 s → 5 s lost (1 seed). That is within the margin of 5 s
       node drained  9 s → 16 s lost (2 seeds). That passes, because it varies too much between seeds
-      node lost     the service never came back, in either version
       changed       deployment/web a: 1 → 2
       not tested    deployment/web b: 1 → 2; no reason
     ");
@@ -136,7 +135,7 @@ fn names_and_reasons_stay_text_in_markdown() {
         ..Comparison::default()
     };
     let page = markdown(&broken);
-    assert!(page.starts_with(r"**\<b\>shop\</b\>: the current manifests fail"), "{page}");
+    assert!(page.starts_with(r"**\<b\>shop\</b\>: this pull request does not start"), "{page}");
     assert!(page.contains(r"**Warning**: \<i\>db\</i\> loses data"), "{page}");
     let why = page.lines().find(|line| line.starts_with("- **why**")).expect(&page);
     assert!(why.starts_with(r"- **why**: a \| b") && why.ends_with(r"\# \[c\](d)"), "{page}");

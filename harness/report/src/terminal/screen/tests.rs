@@ -69,7 +69,7 @@ fn overview_has_a_headline_a_curve_phases_and_a_bracket_per_loop() {
         (lines[n].in_loop, lines[n].basis) = (true, Basis::Tested);
     }
     let expected = "\
-TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min); “total” does not count card-payment
+TOTAL OUTAGE  14:11:20 to 14:12:20 (1 min)
   success                  ╷14:11:20   failed
   current-payment  ████████▁▁▁▁▁▁████  60 of 180
   journey: one kind of request · [A] labels a cause · (from A): caused by A · (with A): also by A
@@ -127,7 +127,7 @@ fn recovery_is_partial_while_a_journey_still_fails() {
     let acts = outcome(&[(0, 300)], 0..0).acts;
     let record = RunRecord { samples, acts, ..RunRecord::default() };
     let page = top(&Outcome::of(&fixtures::request(), record), &[]);
-    let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20; ";
+    let headline = "OUTAGE  14:11:00 to 14:14:20 (3 min 20 s), total from 14:11:00 to 14:12:20\n";
     assert!(page.starts_with(headline), "{page}");
     assert!(page.contains("TOTAL OUTAGE\nPARTLY RECOVERED\nRECOVERED at 14:14:20\n"), "{page}");
 }

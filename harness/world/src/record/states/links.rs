@@ -158,6 +158,17 @@ impl Run<'_> {
             own(&[Kind::Paused, Kind::ApiLost, Kind::Overloaded], start).otherwise(callees)
         };
         match fact.kind {
+            Kind::Crashing if !fact.detail.is_empty() => {
+                let manifests = &self.records.scenario.manifests;
+                let parsed = profile().start_parses.and_then(|word| manifests.resource(&word));
+                let unmet = parsed.map_or_default(|it| self.named_writer(&[&it.plural], fact));
+                let unmet = unmet.otherwise(|| probe(profile().start_calls));
+                [
+                    launch(),
+                    unmet.otherwise(|| self.api_down((node, &self.kinds_of("", Some(n))), start)),
+                ]
+                .concat()
+            }
             Kind::PodsDeleted => {
                 let life = (pod.created(), at);
                 Vec::from_iter(self.writer("pods", &pod.key, life)).otherwise(|| {

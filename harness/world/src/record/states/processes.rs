@@ -71,9 +71,11 @@ impl<'r> Run<'r> {
         }
         let kinds = self.kinds_of(process, pod);
         let author = self.author(change, &kinds);
-        let memory = records.notes.iter().find(|it| {
-            (it.kind, &it.machine, &it.process) == (OutOfMemory, machine, process)
-                && (since..=*at).contains(&it.start)
+        let [memory, start] = [OutOfMemory, Crashing].map(|kind| {
+            records.notes.iter().find(|it| {
+                (it.kind, &it.machine, &it.process) == (kind, machine, process)
+                    && (since..=*at).contains(&it.start)
+            })
         });
         let report = |kind| records.events(kind).filter(|it| (since..=*at).contains(&it.0));
         let probe = report(kinds::POD_UNHEALTHY).find(|(_, it)| {
@@ -91,9 +93,10 @@ impl<'r> Run<'r> {
             (_, Some(note), _) => (OutOfMemory, &*note.detail),
             (.., Some((_, event))) => (ProbeKills, field(event, meta::DETAIL)),
             // Init containers, steps and clients end for good, and that is no failure.
-            (ComponentState::Failed, ..) if end < own.map_or(OPEN, |it| it.deleted()) => {
-                (Crashing, error.map_or("", |it| field(it.1, meta::DETAIL)))
-            }
+            (ComponentState::Failed, ..) if end < own.map_or(OPEN, |it| it.deleted()) => (
+                Crashing,
+                error.map_or(start.map_or("", |it| &it.detail), |it| field(it.1, meta::DETAIL)),
+            ),
             _ => return,
         };
         let subject = match own {

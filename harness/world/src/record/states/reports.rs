@@ -65,7 +65,11 @@ const LASTING: [(&str, Kind, &str, &[&str]); 8] = [
 impl Run<'_> {
     pub(super) fn add_reports(&mut self) {
         let records = self.records;
-        for note in records.notes.iter().filter(|it| it.kind != Kind::OutOfMemory) {
+        for note in records
+            .notes
+            .iter()
+            .filter(|it| ![Kind::OutOfMemory, Kind::Crashing].contains(&it.kind))
+        {
             if note.kind == Kind::DeadConnection {
                 self.add_dead_connection(note);
                 continue;

@@ -23,15 +23,19 @@ pub struct PortReader {
 }
 
 struct State {
-    /// The initial ConfigMaps, and behind them those that steps have written.
+    /// The initial ConfigMaps and Secrets, and behind them those that steps have written.
     config_maps: Vec<Value>,
     /// The results since the last such write. The pods of one template have one owner and the same labels.
     known: BTreeMap<String, CalledPorts>,
 }
 
+fn has_settings(object: &Value) -> bool {
+    object["kind"] == "ConfigMap" || object["kind"] == "Secret"
+}
+
 impl PortReader {
     pub(super) fn new(manifests: &Manifests, entries: &BTreeMap<String, Entry>) -> Self {
-        let config_maps = manifests.objects.iter().filter(|object| object["kind"] == "ConfigMap");
+        let config_maps = manifests.objects.iter().filter(|object| has_settings(object));
         PortReader {
             callees: entries
                 .iter()
@@ -47,9 +51,11 @@ impl PortReader {
 
     /// Notes an object that a step has written.
     pub fn note(&self, object: &Value) {
-        if object["kind"] == "ConfigMap" {
+        if has_settings(object) {
             let mut state = self.state.lock();
-            state.config_maps.retain(|old| accessors::key(old) != accessors::key(object));
+            state.config_maps.retain(|old| {
+                old["kind"] != object["kind"] || accessors::key(old) != accessors::key(object)
+            });
             state.config_maps.push(object.clone());
             state.known.clear();
         }

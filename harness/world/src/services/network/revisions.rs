@@ -51,11 +51,6 @@ fn is_same(one: &Value, other: &Value) -> bool {
     one["kind"] == other["kind"] && accessors::key(one) == accessors::key(other)
 }
 
-fn built_in(object: &Value) -> Option<&'static Resource> {
-    let mut all = Resource::builtin().iter().map(|it| &**it);
-    all.find(|it| object["kind"] == *it.kind && object["apiVersion"] == it.api_version())
-}
-
 fn selects(manifests: &Manifests, selection: &Selection, object: &Value) -> bool {
     let (resource, name) = selection.parts();
     let labels = selection.selector.as_deref().unwrap_or_default();
@@ -63,14 +58,14 @@ fn selects(manifests: &Manifests, selection: &Selection, object: &Value) -> bool
     name.is_none_or(|it| it == accessors::name(object))
         && namespace.is_none_or(|it| it == accessors::namespace(object))
         && manifests.resource(resource).is_some_and(|it| object["kind"] == it.kind)
-        && built_in(object)
+        && Resource::builtin_of(object)
             .and_then(|it| Selector::parse(labels, "", it).ok())
             .is_some_and(|it| it.matches(object))
 }
 
 fn patched(object: &Value, text: &str) -> Option<Value> {
     let (_, changes) = manifest::documents(text).ok()?.into_iter().find(|(_, it)| !it.is_null())?;
-    let resource = built_in(object)?;
+    let resource = Resource::builtin_of(object)?;
     let mut object = object.clone();
     match &changes {
         Value::Object(fields) => {

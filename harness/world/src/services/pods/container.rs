@@ -74,6 +74,8 @@ pub struct Spec {
     /// The address of its pod, if its process has another.
     pub pod_ip: Option<IpAddr>,
     pub called_ports: CalledPorts,
+    /// What it checks before it serves.
+    pub needs: Option<Arc<super::start::Needs>>,
 }
 
 /// A running container.
@@ -158,6 +160,7 @@ where
         sidecars,
         pod_ip,
         called_ports,
+        needs,
     } = spec;
     let threads = profile.cpu_limit.map_or(cores, |limit| limit.div_ceil(1000) as usize);
     let container = Arc::new(Container {
@@ -198,6 +201,10 @@ where
         if let (Some(subscription), Some(routes)) = (&container.subscription, &container.routes) {
             let service = Some(container.service.clone());
             container.spawn(subscription.clone().follow(env.clone(), routes.clone(), service));
+        }
+        if let Some(needs) = needs {
+            let checked = Box::pin(needs.check(&container)).await;
+            checked.inspect_err(|why| container.note_about(StateKind::Crashing, service, why))?;
         }
         program(container.clone()).await
     };

@@ -31,6 +31,7 @@ pub mod real_pods;
 pub mod registry;
 pub mod resolver;
 pub mod retries;
+pub(super) mod start;
 pub mod template;
 pub mod webhook;
 

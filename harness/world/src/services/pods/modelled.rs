@@ -218,6 +218,7 @@ impl Instance for Run {
         Box::pin(async move {
             match process.exited().await {
                 Exit::Returned(Ok(())) => 0,
+                Exit::Returned(Err(why)) if why != OUT_OF_MEMORY => 1,
                 Exit::PowerLost => LOST,
                 _ => KILLED,
             }

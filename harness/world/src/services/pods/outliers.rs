@@ -1,7 +1,7 @@
 //! A pod's outlier detection: it stops calling single pods that fail, as Envoy does.
 //!
-//! The rules are those for consecutive failures in Envoy's `outlier_detection_impl.cc`, with
-//! `always_eject_one_host`, and its panic threshold.
+//! The rules are those for consecutive failures in Envoy's `outlier_detection_impl.cc`, with its defaults and its
+//! panic threshold.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -117,7 +117,7 @@ impl Outliers {
         let mut all = self.by_callee.lock();
         let peers = all.get_mut(callee)?;
         let ejected = peers.values().filter_map(Peer::ejection).count();
-        let has_room = ejected == 0 || (ejected + 1) as f64 <= self.max_share * peers.len() as f64;
+        let has_room = (ejected + 1) as f64 <= self.max_share * peers.len() as f64;
         let peer = peers.get_mut(&pod).filter(|peer| peer.ejection().is_none())?;
         peer.failures = if is_ok { 0 } else { peer.failures + 1 };
         if peer.failures < self.max_failures {
@@ -173,7 +173,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn ejections_grow_to_five_minutes_and_shrink_while_the_pod_is_healthy() {
-        let outliers = outliers(&[("eject-time", "2m")]);
+        let outliers = outliers(&[("eject-time", "2m"), ("eject-share", "25%")]);
         outliers.record("db", pods()[0], "before a success", false);
         outliers.record("db", pods()[0], "resets the count", true);
         for seconds in [120, 240, 300, 300, 300] {
@@ -194,7 +194,8 @@ mod tests {
             let ejected = (0..4).filter_map(|pod| fail(&outliers, pod)).count();
             (ejected, callable(&outliers))
         };
-        assert_eq!(all_fail(&[]), (1, 3));
+        assert_eq!(all_fail(&[]), (0, 4));
+        assert_eq!(all_fail(&[("eject-share", "25%")]), (1, 3));
         assert_eq!(all_fail(&[("eject-share", "50%")]), (2, 2));
         assert_eq!(all_fail(&[("eject-share", "75%")]), (3, 4));
         assert_eq!(all_fail(&[("eject-share", "100%"), ("eject-panic", "0%")]), (4, 0));
@@ -202,8 +203,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pod_that_leaves_its_service_loses_its_record() {
-        let outliers = outliers(&[]);
-        fail(&outliers, 0);
+        let outliers = outliers(&[("eject-share", "25%")]);
+        assert!(fail(&outliers, 0).is_some());
         assert!(outliers.without_ejected("db", &pods()[1..]).is_none());
         assert_eq!(callable(&outliers), 4);
     }

@@ -122,7 +122,8 @@ impl RealPods {
         });
         let callees = scenario.platform.services.values().chain(later).flat_map(|keys| {
             let it = Profile::of(keys);
-            [it.calls, it.optional_calls, it.readiness_calls, it.liveness_calls].concat()
+            [it.calls, it.optional_calls, it.readiness_calls, it.liveness_calls, it.start_calls]
+                .concat()
         });
         let journeys = &scenario.workload.journeys;
         let all = callees

@@ -1,15 +1,13 @@
-//! Applies, patches and deletes objects, and installs the manifests of a scenario.
+//! Patches and deletes objects, and installs the manifests of a scenario.
 
-use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use apimachinery::manifest;
-use apimachinery::patch::without_cleared;
 use apimachinery::selector::Selector as Labels;
 use futures_util::future::try_join_all;
-use harness_scenario::manifests::Manifests;
+use harness_scenario::manifests::{DeployTool, Manifests};
 use harness_scenario::outcome::event_kind::DRAIN_BLOCKED;
-use harness_scenario::{Action, ObjectAction, Selection, describe_object};
+use harness_scenario::{Action, ObjectAction, Selection};
 use mini_apiserver::common::controller::pod_status;
 use mini_apiserver::rest_client::Error;
 use mini_apiserver::rest_client::accessors::{self, items};
@@ -19,11 +17,11 @@ use super::ClusterStaff;
 use crate::base::retry::{RETRY_LIMIT, retry};
 use crate::base::wording::{info_with_detail, log_no_effect};
 use crate::cluster::cloud::pods_on;
-use crate::programs::idle_parts::has_server;
 
 pub(super) const STRATEGIC: &str = "application/strategic-merge-patch+json";
+pub(super) const MERGE: &str = "application/merge-patch+json";
 /// The status codes with which the apiserver refuses the content of a write.
-const REFUSALS: [u16; 4] = [400, 413, 415, 422];
+pub(super) const REFUSALS: [u16; 4] = [400, 413, 415, 422];
 
 /// The result of a write: whether it changed its object, and the object afterwards.
 pub(super) type Written = (bool, Value);
@@ -50,7 +48,8 @@ impl ClusterStaff {
         let mut written = Vec::new();
         match action {
             ObjectAction::Apply(text) => {
-                written = self.apply_all(&self.manifests().objects_of(text)).await?
+                written =
+                    self.apply_all(DeployTool::Kubectl, &self.manifests().objects_of(text)).await?
             }
             ObjectAction::Release(text) => return Box::pin(self.release(text)).await,
             ObjectAction::Patch(selection, patch) => {
@@ -63,7 +62,7 @@ impl ClusterStaff {
                 let (paths, is_custom) = self.select(selection).await?;
                 let media_type = match patch {
                     Value::Array(_) => "application/json-patch+json",
-                    _ if is_custom => "application/merge-patch+json",
+                    _ if is_custom => MERGE,
                     _ => STRATEGIC,
                 };
                 for path in paths {
@@ -152,29 +151,33 @@ impl ClusterStaff {
         }
     }
 
-    /// Patches an object, if it exists or the patch creates it. A refusal of the content is not repeated.
+    /// Patches an object, if it exists. A refusal of the content is not repeated.
     pub(super) async fn patch(
         &self,
         path: &str,
         media_type: &'static str,
         patch: &Value,
     ) -> Result<Option<Written>, String> {
-        self.patch_unless(path, media_type, patch, &REFUSALS).await
+        let url = &format!("{path}?fieldManager=kubectl");
+        let send = |found: Option<Value>| async move {
+            match found {
+                Some(_) => self.api.patch(url, media_type, patch).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        self.write(path, |error| error.code().is_some_and(|code| REFUSALS.contains(&code)), send)
+            .await
     }
 
-    /// As [`ClusterStaff::patch`], with the status codes that are not repeated.
-    async fn patch_unless(
+    /// Reads an object and passes it to `send`, until that succeeds or is refused. `send` returns the new object.
+    pub(super) async fn write<F: Future<Output = Result<Option<Value>, Error>>>(
         &self,
         path: &str,
-        media_type: &'static str,
-        patch: &Value,
-        refusals: &[u16],
+        is_refusal: impl Fn(&Error) -> bool,
+        send: impl Fn(Option<Value>) -> F,
     ) -> Result<Option<Written>, String> {
-        let creates = media_type.contains("apply");
         // Only the first answer decides: a later one may show this step's own change.
         let before = OnceLock::new();
-        let url =
-            format!("{path}?fieldManager=kubectl{}", if creates { "&force=true" } else { "" });
         let content = |object: &Value| {
             let mut object = object.clone();
             object["status"].take();
@@ -184,68 +187,19 @@ impl ClusterStaff {
         };
         retry(RETRY_LIMIT, || async {
             let found = self.find(path).await?;
-            if found.is_none() && !creates {
-                return Ok(Ok(None));
-            }
             let before = before.get_or_init(|| found.as_ref().map(content));
             self.note_write(path, false);
-            let mut response = self.api.patch(&url, media_type, patch).await;
-            // Plain `kubectl apply` accepts a custom resource with empty YAML keys.
-            let is_invalid = response.as_ref().is_err_and(|error| error.code() == Some(422));
-            if creates && is_invalid {
-                let plain = without_cleared(patch, found.as_ref().unwrap_or(&Value::Null));
-                if plain != *patch {
-                    response = self.api.patch(&url, media_type, &plain).await;
-                }
-            }
-            if let (Ok(object), Some(directory)) = (&response, &self.context.images.directory) {
+            let response = send(found).await;
+            if let (Ok(Some(object)), Some(directory)) = (&response, &self.context.images.directory)
+            {
                 directory.called_ports.note(object);
             }
             match response {
-                Err(error) if error.code().is_some_and(|code| refusals.contains(&code)) => {
-                    Ok(Err(error.message()))
-                }
-                other => other.map(|after| Ok(Some((*before != Some(content(&after)), after)))),
+                Err(error) if is_refusal(&error) => Ok(Err(error.message())),
+                other => other.map(|after| Ok(after.map(|it| (*before != Some(content(&it)), it)))),
             }
         })
         .await?
-    }
-
-    /// Applies objects on the server, and creates the namespaces that they need.
-    pub(super) async fn apply_all(&self, objects: &[Value]) -> Result<Vec<Written>, String> {
-        self.apply_unless(objects, &REFUSALS).await
-    }
-
-    /// As [`ClusterStaff::apply_all`], with the status codes that are not repeated.
-    pub(super) async fn apply_unless(
-        &self,
-        objects: &[Value],
-        refusals: &[u16],
-    ) -> Result<Vec<Written>, String> {
-        let (mut namespaces, mut written) = (BTreeSet::from([""]), Vec::new());
-        for object in objects.iter().filter(|object| has_server(self.manifests(), object)) {
-            let name = accessors::namespace(object);
-            if namespaces.insert(name) {
-                let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-                self.create("/api/v1/namespaces", &namespace).await?;
-            }
-            let mut applied = object.clone();
-            if let Some(webhooks) = &self.context.images.webhooks
-                && self.manifests().has_simulated_webhooks(object)
-            {
-                webhooks.inject_ca(&mut applied);
-            }
-            let result = self
-                .patch_unless(
-                    &self.path_of(object),
-                    "application/apply-patch+yaml",
-                    &applied,
-                    refusals,
-                )
-                .await;
-            written.extend(result.map_err(|why| format!("{}: {why}", describe_object(object)))?);
-        }
-        Ok(written)
     }
 
     /// Quotes the latest probe failure of a pod that is not ready. Only its Events have the error.
@@ -272,7 +226,7 @@ impl ClusterStaff {
             .partition(|it| self.manifests().has_simulated_webhooks(it));
         let failed = |why: String| format!("the cluster does not start: {why}");
         let installed = async {
-            let written = self.apply_all(&others).await?;
+            let written = self.apply_all(self.manifests().tool, &others).await?;
             self.await_rollouts(written.iter().map(|(_, object)| object)).await
         };
         if let Err(why) = installed.await {
@@ -284,7 +238,7 @@ impl ClusterStaff {
             (self.manifests().workloads.iter(), &self.context.scenario.platform);
         let start_times = workloads.map(|workload| platform.profile(&workload.service).start_time);
         crate::base::retry::wait(start_times.max().unwrap_or_default()).await;
-        self.apply_all(&webhooks).await.map(drop).map_err(failed)
+        self.apply_all(self.manifests().tool, &webhooks).await.map(drop).map_err(failed)
     }
 
     /// Returns the name of the disruption budget that covers a pod.

@@ -1,6 +1,6 @@
 //! Replaces the installed manifests with others.
 //!
-//! Objects are written as by `kubectl apply`, which reports each rejection and continues. Hooks and the deletion of
+//! Objects are written by the scenario's tool, which reports each rejection and continues. Hooks and the deletion of
 //! old objects follow `helm upgrade --wait`, which deletes them before the new pods are ready.
 
 use std::time::Duration;
@@ -9,11 +9,13 @@ use harness_scenario::manifests::release::{is_deleted_at, is_same_object, outliv
 use harness_scenario::outcome::event_kind::OBJECT_REJECTED;
 use harness_scenario::{Action, ObjectAction, describe_object};
 use mini_apiserver::rest_client::accessors::{items, text};
-use serde_json::{Value, json};
+use serde_json::Value;
+#[cfg(test)]
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::ClusterStaff;
-use super::objects::{STRATEGIC, Written};
+use super::objects::Written;
 use crate::base::retry::{RETRY_LIMIT, given_up, retry};
 use crate::base::wording::info_with_detail;
 
@@ -66,20 +68,15 @@ impl ClusterStaff {
     }
 
     async fn update(&self, object: &Value) -> Result<Vec<Written>, String> {
-        let strategy = &object["spec"]["strategy"];
-        if object["kind"] == "Deployment" && strategy["type"] == "Recreate" {
-            // kubectl clears the defaulted `rollingUpdate` (`retainKeys`), which a server-side apply would leave.
-            let patch =
-                json!({ "spec": { "strategy": { "type": "Recreate", "rollingUpdate": null } } });
-            self.patch(&self.path_of(object), STRATEGIC, &patch).await?;
-        }
         // A real cluster has long deleted a finished Job with a TTL, and Argo CD recreates its hooks.
         let is_transient = object["spec"]["ttlSecondsAfterFinished"].is_number()
             || object["metadata"]["annotations"]["argocd.argoproj.io/hook"].is_string();
         if object["kind"] == "Job" && is_transient {
             self.delete_and_wait(object).await?;
         }
-        let applied = self.apply_unless(std::slice::from_ref(object), &REJECTIONS).await;
+        let applied = self
+            .apply_unless(self.manifests().tool, std::slice::from_ref(object), &REJECTIONS)
+            .await;
         applied.map_err(|why| reject(object, &why))
     }
 

@@ -42,7 +42,7 @@ impl ClusterStaff {
         if is_created {
             let own = self.manifests().objects.iter().filter(|it| self.path_of(it) == path);
             found = self
-                .apply_all(&Vec::from_iter(own.cloned()))
+                .apply_all(self.manifests().tool, &Vec::from_iter(own.cloned()))
                 .await?
                 .pop()
                 .map(|(_, object)| object);

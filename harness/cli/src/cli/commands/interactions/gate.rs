@@ -24,6 +24,9 @@ pub enum FailOn {
 /// Returns why a search fails `--fail-on any`, if it does.
 pub fn failure(found: &Interactions) -> Option<String> {
     match found.statuses().filter(|status| is_rejected(*status)).count() {
+        0 if found.restart_hazard.is_some() => {
+            Some("the application would not come back after a restart".to_owned())
+        }
         0 => found.inconclusive().map(|why| format!("a run is inconclusive: {why}")),
         count => Some(format!("--fail-on rejects {}", counted(count, "finding"))),
     }
@@ -59,6 +62,13 @@ pub fn earlier(
         output::print_labelled("warning", &text);
     }
     Ok(Some(earlier))
+}
+
+pub fn is_valid_with_earlier_manifests(args: &InteractionsArgs, source: &Source) -> bool {
+    let path = args.against.as_ref().and_then(|path| std::path::absolute(path).ok());
+    path.is_some_and(|path| {
+        harness_explore::interactions::is_valid_with(&path.to_string_lossy(), source)
+    })
 }
 
 /// Reads a result, a scenario or manifests. Their content tells them apart, because a pipe has no name.
@@ -112,6 +122,7 @@ pub fn junit(found: &Interactions, seconds: f64) -> String {
     for it in found.earlier_only() {
         cases.push(case(&name(&it.case.title), Some(it.status), &render::recheck(it)));
     }
+    cases.extend(found.restart_hazard.iter().map(|why| case(&name("restart"), None, why)));
     if let Some(why) = found.inconclusive() {
         cases.push(case(&name("screening"), Some(Status::Inconclusive), why));
     }
@@ -129,10 +140,16 @@ fn case(name: &str, status: Option<Status>, text: &str) -> Case {
 }
 
 /// Replaces the reports of an earlier check with the reason why this one has no result, so that CI never shows
-/// a stale pass.
-pub fn invalidate_reports(args: &InteractionsArgs, reason: &str) {
+/// a stale pass. The final result also creates them.
+pub fn invalidate_reports(args: &InteractionsArgs, reason: &str, is_final: bool) {
     // A pipe must get only one document.
-    let is_file = |path: &&Path| path.is_file() && !path.is_symlink();
+    let is_file = |path: &&Path| {
+        (path.is_file()
+            || (is_final
+                && !path.exists()
+                && path.parent().is_some_and(|it| it.is_empty() || it.is_dir())))
+            && !path.is_symlink()
+    };
     if let Some(path) = args.junit.as_deref().filter(is_file) {
         let case = Case::error(
             &format!("{}: search", args.scenario),

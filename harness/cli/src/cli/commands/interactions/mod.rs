@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use harness_explore::formats::INTERACTIONS;
-use harness_explore::interactions::comparison::compare;
+use harness_explore::interactions::comparison::{Comparison, compare};
 use harness_explore::interactions::{
     Candidate, Interactions, Options, SearchError, Selection, Stage, Timing, save_fixes, search,
 };
@@ -39,17 +39,28 @@ pub fn run(args: &InteractionsArgs, engine: &Engine) -> Result<u8, CliError> {
             "--fail-on worse has no HTML report; use --markdown".to_owned(),
         ));
     }
-    gate::invalidate_reports(args, "see the command's output");
+    gate::invalidate_reports(args, "see the command's output", false);
     let result = execute(args, engine, compares);
     if let Err(error) = &result {
-        gate::invalidate_reports(args, &error.text());
+        gate::invalidate_reports(args, &error.text(), true);
     }
     result
 }
 
 fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u8, CliError> {
     let source = harness_scenario::source(&args.scenario)?;
-    let scenario = request::scenario(&args.scenario)?;
+    let scenario = match request::scenario(&args.scenario) {
+        // The change has then removed or damaged something that the scenario needs.
+        Err(error) if compares && gate::is_valid_with_earlier_manifests(args, &source) => {
+            let broken = Comparison {
+                scenario: source.name,
+                broken: Some(error.text()),
+                ..Comparison::default()
+            };
+            return worse::publish(args, broken, 0.0);
+        }
+        result => result?,
+    };
     let settings = request::settings(&scenario, &args.set)?;
     let seed = args.seed.unwrap_or(scenario.seed);
     let timing = Timing { gap: args.gap, window: args.window };
@@ -92,10 +103,11 @@ fn execute(args: &InteractionsArgs, engine: &Engine, compares: bool) -> Result<u
     let open = |scenario: &Arc<Scenario>| caches.open(scenario);
     let clock = analysis::Clock::start();
     if compares {
-        let comparison = compare(&stage, &source, &options, &open).map_err(worse::error)?;
+        let mut comparison = compare(&stage, &source, &options, &open).map_err(worse::error)?;
         let workloads = counted(comparison.workloads.len(), "workload");
         output::print_message(&analysis::rate(&workloads, progress.new_runs(), clock.seconds()));
-        return worse::publish(args, &options, &directory, comparison, clock.seconds());
+        output::defer(worse::save_worst_runs(&options, &directory, &mut comparison));
+        return worse::publish(args, comparison, clock.seconds());
     }
 
     let mut found = search(&stage, &select()?, &options, &open).map_err(|error| match error {

@@ -28,12 +28,9 @@ pub fn error(error: SearchError) -> CliError {
 /// Writes the reports, prints the comparison, and returns the exit status.
 pub fn publish(
     args: &InteractionsArgs,
-    options: &Options,
-    directory: &Path,
-    mut comparison: Comparison,
+    comparison: Comparison,
     seconds: f64,
 ) -> Result<u8, CliError> {
-    output::defer(save_worst_runs(options, directory, &mut comparison));
     if let Some(path) = &args.junit {
         output::save("--junit", path, junit(&comparison, seconds).as_bytes());
     }
@@ -54,7 +51,7 @@ pub fn publish(
 }
 
 /// Saves a scenario for each regression, and notes the command that runs it.
-fn save_worst_runs(
+pub fn save_worst_runs(
     options: &Options,
     directory: &Path,
     comparison: &mut Comparison,
@@ -82,7 +79,7 @@ fn junit(comparison: &Comparison, seconds: f64) -> String {
         page += &format!("\nwarning: {warning}\n");
     }
     let name = format!("{}: comparison", comparison.scenario);
-    let mut cases = vec![match comparison.broken {
+    let mut cases = vec![match comparison.broken.as_ref().or(comparison.restart_hazard.as_ref()) {
         Some(_) => Case::failed(&name, &render::headline(comparison), &page),
         None => Case::passed(&name, &page),
     }];

@@ -1,6 +1,6 @@
 //! Guesses where users enter an application, and which of its services call which.
 //!
-//! YAML says neither. The addresses in variables, arguments and ConfigMaps are taken for calls.
+//! YAML says neither. The addresses in variables, arguments, ConfigMaps and Secrets are taken for calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,13 +76,14 @@ impl<'m> Guesses<'m> {
             exposed.iter().any(|selector| selector.iter().all(|(key, to)| labels[key] == *to))
         };
         // The first kind of evidence that some service has decides.
-        let kinds: [Vec<&InstalledWorkload>; 5] = [
+        let kinds: [Vec<&InstalledWorkload>; 6] = [
             own.clone().filter(is_exposed).collect(),
             own.filter(|it| loaded.contains(&*it.service))
                 .take(1)
                 .filter(|_| loaded.len() == 1)
                 .collect(),
             roots.clone().filter(|it| has_part(&it.service, FRONTS)).collect(),
+            roots.clone().filter(|it| has_web_port(application, it)).collect(),
             roots.collect(),
             callable.filter(|it| !called.contains(&*it.service)).collect(),
         ];
@@ -152,4 +153,17 @@ fn exposed<'m>(application: &Application<'m>) -> Vec<&'m serde_json::Map<String,
                 || backends.iter().any(|name| it["metadata"]["name"] == *name))
     };
     objects.iter().filter(is_exposed).filter_map(|it| it["spec"]["selector"].as_object()).collect()
+}
+
+/// Returns whether a workload's Service has the default port of HTTP or HTTPS.
+fn has_web_port(application: &Application<'_>, workload: &InstalledWorkload) -> bool {
+    let services = application.manifests.objects.iter().filter(|it| it["kind"] == "Service");
+    let own = services.filter(|it| {
+        let [namespace, name] =
+            ["namespace", "name"].map(|key| it["metadata"][key].as_str().unwrap_or_default());
+        workload.route == Some(format!("{namespace}/{name}"))
+    });
+    own.filter_map(|it| it["spec"]["ports"].as_array())
+        .flatten()
+        .any(|it| it["port"] == 80 || it["port"] == 443)
 }
