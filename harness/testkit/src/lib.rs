@@ -1,4 +1,6 @@
-//! Tests Rust services and Kubernetes operators under faults, in `cargo test` and without a cluster.
+//! anatomy runs your unchanged services in a deterministic simulation, and finds the faults that break them.
+//!
+//! This library adds tests of Kubernetes operators to those of `anatomy-cluster`. They run in `cargo test`, without a cluster.
 //!
 //! # Inject faults yourself
 //!

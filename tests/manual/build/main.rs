@@ -11,8 +11,7 @@ const CONTEXTS: [(&str, &str); 8] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};
-         use sqlx::query;
-         let (id, mut db, stock): (&str, sqlx::Pooled, i32) = any();
+         let stock: i32 = any();
          let (postgres, url): (Postgres, String) = any();",
     ),
     (

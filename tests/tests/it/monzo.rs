@@ -108,7 +108,7 @@ fn full_incident_matches_the_recorded_times() {
     let screen = terminal::run_screen(&scenario, &outcome);
     let screen = anstream::adapter::strip_str(&screen).to_string();
     assert!(manual::shows(shown.expect("a block").text, &screen), "the README lacks:\n{screen}");
-    assert!(screen.lines().count() <= 52, "{screen}");
+    assert!(screen.lines().count() <= 50, "{screen}");
 }
 
 #[test]

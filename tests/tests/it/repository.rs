@@ -78,6 +78,33 @@ fn each_crate_uses_exactly_the_crates_of_its_row_in_the_map() {
 }
 
 #[test]
+fn published_packages_have_the_licence_and_require_each_other_exactly() {
+    let workspace: toml::Table = read(&root().join("Cargo.toml")).parse().expect("a manifest");
+    let workspace = &workspace["workspace"];
+    let exact = format!("={}", workspace["package"]["version"].as_str().expect("a version"));
+    for (name, (folder, _)) in packages().iter().filter(|(_, it)| !it.0.starts_with("tests")) {
+        assert_eq!(read(&root().join(folder).join("LICENSE")), read(&root().join("LICENSE")));
+        if let Some(dependency) = workspace["dependencies"].get(name) {
+            assert_eq!(dependency["version"].as_str(), Some(&*exact), "{name}");
+        }
+    }
+}
+
+#[test]
+fn one_sentence_says_what_anatomy_is() {
+    let readme = read(&root().join("README.md"));
+    assert!(readme.lines().count() <= 150, "the README has to stay short");
+    let sentence = readme.lines().nth(2).and_then(|line| line.strip_prefix("anatomy runs"));
+    let sentence = sentence.and_then(|it| it.split('.').next()).expect("the first sentence");
+    let in_crates = ["cluster", "testkit"]
+        .map(|it| ["Cargo.toml", "README.md", "src/lib.rs"].map(|file| format!("{it}/{file}")));
+    let in_command = ["cli/Cargo.toml", "cli/src/cli/commands/mod.rs"].map(str::to_owned);
+    for file in in_crates.into_iter().flatten().chain(in_command) {
+        assert!(read(&root().join("harness").join(&file)).contains(sentence), "{file}");
+    }
+}
+
+#[test]
 fn only_the_crate_for_programs_runs_them() {
     let packages = packages();
     let dependencies = packages["harness-programs"].1["dependencies"].as_table().expect("a table");
@@ -143,7 +170,10 @@ fn layers_of_an_explanation_import_only_earlier_ones() {
 fn assert_layered(module: &str, prefix: &str) {
     let module = root().join(module);
     let (source, header) = (module.parent().expect("a directory"), read(&module));
-    let listed = header.lines().filter_map(|line| quoted(line.strip_prefix("//! * ")?).next());
+    let listed = header
+        .lines()
+        .filter_map(|line| line.strip_prefix("//! * ").or(line.strip_prefix("// * ")));
+    let listed = listed.filter_map(|item| quoted(item).next());
     let listed: Vec<&str> = listed.collect();
     let folders = entries(source).into_iter().filter(|path| path.is_dir());
     let folders: BTreeSet<String> = folders.map(|path| name(&path).to_owned()).collect();

@@ -11,6 +11,16 @@ use super::programs;
 /// The commands under their headings, each with a summary.
 const GROUPS: [(&str, &[(&str, &str)]); 4] = [
     (
+        "Find failures",
+        &[
+            ("search", "Test your own services with your own tests"),
+            ("interactions", "Find and fix outages, or check a pull request's manifests"),
+            ("test", "Test a Kubernetes operator"),
+            ("sweep", "Try a scenario with many seeds"),
+            ("fuzz", "Try a scenario with random faults"),
+        ],
+    ),
+    (
         "Run a scenario",
         &[
             ("list", "List the built-in scenarios"),
@@ -19,16 +29,6 @@ const GROUPS: [(&str, &[(&str, &str)]); 4] = [
             ("report", "Write an HTML report"),
             ("new", "Create a scenario file"),
             ("check", "Validate a scenario file"),
-        ],
-    ),
-    (
-        "Find failures",
-        &[
-            ("search", "Test your own services with your own tests"),
-            ("sweep", "Try many seeds"),
-            ("fuzz", "Try random faults"),
-            ("interactions", "Find and fix outages, or check a pull request's manifests"),
-            ("test", "Test a Kubernetes operator"),
         ],
     ),
     (
@@ -61,7 +61,7 @@ Examples:
   anatomy run endpoints-null --set linkerd=1.0.0
   anatomy interactions shop.toml --against main.yaml --fail-on worse
 
-To use it in cargo test, see docs/library/tutorial.md.
+Start with docs/tutorial.md, or for cargo test with docs/library/tutorial.md.
 `anatomy help COMMAND` lists a command's options. The manual is docs/README.md.";
 
 /// The arguments of example commands. `test` has its own.

@@ -6,6 +6,8 @@ use std::process::Command;
 
 use test_support::manual as pages;
 
+use crate::real_programs::can_run_python;
+
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 fn page(path: impl AsRef<Path>) -> String {
@@ -38,6 +40,55 @@ fn follow(page: &str) {
 #[ignore = "slow"]
 fn commands_of_the_tutorial_print_what_it_shows() {
     follow(&page("docs/outages/tutorial.md"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn first_tutorial_leads_to_a_finding_a_fix_and_a_regression_test() {
+    if !can_run_python() || !["psql", "docker-compose"].into_iter().all(test_support::requires) {
+        return;
+    }
+    let (page, folder) = (page("docs/tutorial.md"), tempfile::tempdir().expect("a folder"));
+    let anatomy = Path::new(env!("CARGO_BIN_EXE_anatomy")).parent().expect("a directory");
+    // Debian's Python has psycopg2.
+    let path = format!("{}:/usr/bin:{}", anatomy.display(), std::env::var("PATH").expect("a PATH"));
+    let run = |line: &str, status: i32| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("{line} 2>&1")]).current_dir(&folder).env("PATH", &path);
+        let output = shell.env("ANATOMY_STATE", folder.path().join("state")).output().expect("sh");
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert_eq!(output.status.code(), Some(status), "{line}\n{text}");
+        text
+    };
+    let mut with_bug = None;
+    for block in pages::blocks(&page) {
+        let marked = |mark: &str| {
+            Some(folder.path().join(block.prose.rsplit_once(mark)?.1.trim_end_matches(" -->\n")))
+        };
+        if let Some(file) = marked("<!-- file: ") {
+            std::fs::write(file, block.text).expect("a file");
+        } else if let Some(file) = marked("<!-- edit: ") {
+            let (old, new) = block.text[1..].trim_end().split_once("\n+").expect("two lines");
+            let text = std::fs::read_to_string(&file).expect("a file");
+            std::fs::write(&file, text.replace(old, new)).expect("a file");
+            with_bug = Some((file, text));
+        } else if block.language == "console" {
+            let (line, shown) = block.text["$ ".len()..].split_once('\n').expect("a command");
+            let printed = run(line, with_bug.is_none().into());
+            assert!(pages::shows(shown, &printed), "{line} prints\n{printed}");
+        }
+    }
+    let (file, text) = with_bug.expect("the page has a fix");
+    std::fs::write(file, text).expect("a file");
+    assert!(run("anatomy search --schedules 0", 1).contains("'10' != '9'"));
+}
+
+#[test]
+fn readme_quotes_the_command_and_the_report_of_the_first_tutorial() {
+    let (readme, tutorial) = (page("README.md"), page("docs/tutorial.md"));
+    let first = |page| pages::blocks(page).into_iter().find(|it| it.language == "console");
+    let [quoted, whole] = [&readme, &tutorial].map(|it| first(it).expect("a command").text);
+    assert!(pages::shows(quoted, whole), "{quoted}");
 }
 
 /// Returns the help of each command by its name.

@@ -25,6 +25,22 @@ impl Builder {
     /// Searches for the faults that make `test` fail. Its [`Sim::chaos`] calls say what may fail and
     /// when, and the search decides where.
     ///
+    /// ```no_run
+    /// use std::time::Duration;
+    ///
+    /// use anatomy_cluster::{Chaos, Etcd, sim};
+    ///
+    /// sim().etcd(Etcd::members(3)).search(async |sim| {
+    ///     let patience = Duration::from_secs(120);
+    ///     sim.chaos(["etcd-1", "etcd-2"], Chaos::ANY);
+    ///     sim.eventually(patience, async || sim.etcd().put("order", "paid").await).await?;
+    ///     sim.heal();
+    ///     let order = sim.eventually(patience, async || sim.etcd().get("order").await).await?;
+    ///     assert_eq!(order.as_deref(), Some("paid"));
+    ///     Ok(())
+    /// });
+    /// ```
+    ///
     /// After a baseline without those faults, it gives each distinct statement, request and file a crash, a lost reply
     /// and a held message. It follows up runs that reach new ones with further faults. Then come other kinds and
     /// durations, pairs and triples, the repeated calls, and random schedules with other seeds.

@@ -56,7 +56,7 @@ This command lets another job system execute runs. Only the `scenario` key is re
 The exit status is 0 for a complete outcome, and 2 if the input is invalid or the run panics. \
 After any other status, retry the run. See docs/outages/analyses.md.";
 
-/// Deterministic fault injection for etcd, Kubernetes and a service mesh
+/// Runs your unchanged services in a deterministic simulation, and finds the faults that break them
 #[derive(Parser)]
 #[command(name = "anatomy", version, max_term_width = 100)]
 pub struct Cli {

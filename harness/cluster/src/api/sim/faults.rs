@@ -26,6 +26,19 @@ impl Sim {
     /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
     /// is ended, and the search chooses the faults. [`ActiveFault::only_at`] narrows it to some statements, requests or files.
     ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use anatomy_cluster::{Chaos, Etcd, sim};
+    ///
+    /// sim().etcd(Etcd::members(3)).run(async |sim| {
+    ///     let chaos = sim.chaos(["etcd-1", "etcd-2"], &[Chaos::Kill, Chaos::PowerLoss]);
+    ///     tokio::time::sleep(Duration::from_secs(20)).await;
+    ///     chaos.end();
+    ///     sim.eventually(Duration::from_secs(60), async || sim.etcd().put("key", "value").await).await
+    /// });
+    /// ```
+    ///
     /// # Panics
     /// If `kinds` is empty.
     #[track_caller]

@@ -209,6 +209,16 @@ impl Sim {
     /// Starts each service of a Compose file as a host of that name. It returns when all of them are healthy or have
     /// completed, and their files are durable. Replicas are called `api-1`, `api-2` and so on.
     ///
+    /// ```no_run
+    /// use anatomy_cluster::{Chaos, Program, Suite, sim};
+    ///
+    /// sim().search(async |sim| {
+    ///     let stack = sim.compose("compose.yaml").await?;
+    ///     let pytest = Program::new("pytest").arg("tests/e2e").current_dir(env!("CARGO_MANIFEST_DIR"));
+    ///     stack.check(Suite::new(pytest), Chaos::ANY).await
+    /// });
+    /// ```
+    ///
     /// # Errors
     /// The file has a key that cannot be simulated, an image is missing, or a service does not start.
     #[cfg(feature = "images")]

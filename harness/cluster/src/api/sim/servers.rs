@@ -75,7 +75,7 @@ impl Sim {
     /// or an executable beside the program. Any other word stands for the program itself.
     ///
     /// Its disk, `/data`, is the volume at that path, or else its first persistent volume. Without
-    /// either, each pod gets a new disk. Faults affect no other volume.
+    /// either, each pod gets a new disk. Power losses and disk faults affect its other volumes too.
     ///
     /// # Panics
     /// As [`image`](Self::image).

@@ -40,8 +40,25 @@ impl Sim {
     /// | [`Error::no_effect`](crate::Error::no_effect) | has not taken effect, and never will |
     /// | any other error, such as a timeout | can take effect at any later time, or never |
     ///
-    /// Give `call` a timeout. The test is inconclusive if no call ever succeeds, or if all calls of one variant of
-    /// `Op` have an unknown outcome.
+    /// Give `call` a timeout. The test is inconclusive if no call ever succeeds, or if one variant of `Op` has more than
+    /// ten calls and no known outcome.
+    ///
+    /// ```
+    /// use anatomy_cluster::{Etcd, sim};
+    ///
+    /// sim().etcd(Etcd::members(1)).run(async |sim| {
+    ///     // `Some` writes a value, and `None` reads it.
+    ///     let operations = [Some("a"), None, Some("b"), None];
+    ///     let history = sim.workload(2, operations, async |op| match op {
+    ///         Some(value) => sim.etcd().put("key", *value).await.map(|()| None),
+    ///         None => sim.etcd().get("key").await,
+    ///     }).await;
+    ///     history.check(None, |stored, op| match op {
+    ///         Some(value) => { *stored = Some(value.to_string()); None }
+    ///         None => stored.clone(),
+    ///     })
+    /// });
+    /// ```
     ///
     /// # Panics
     /// If there are no clients.

@@ -23,14 +23,14 @@ fn readme_shows_a_reproduction() {
 
 /// `.ci/tutorial` builds the tutorial's service, runs its search, and compares the report.
 #[test]
-fn readme_quotes_the_code_and_report_of_the_service_tutorial() {
+fn readme_quotes_the_code_of_the_service_tutorial() {
     let readme = include_str!("../../../../../README.md");
-    let (_, section) = readme.split_once("\n## Your own service\n").expect("the heading");
+    let (_, section) = readme.split_once("\n## The same in `cargo test`\n").expect("the heading");
     let blocks = Vec::from_iter(section.split("```").skip(1).step_by(2));
-    assert_eq!(blocks.len(), 2, "the code and the report");
+    assert_eq!(blocks.len(), 1);
     let mut rest = include_str!("../../../../../docs/library/service.md");
     for line in blocks.iter().flat_map(|block| block.lines().skip(1)) {
-        if line != "…" && !line.starts_with("//") {
+        if !line.starts_with("//") {
             rest = rest.split_once(line).expect(line).1;
         }
     }
