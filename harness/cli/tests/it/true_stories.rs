@@ -121,9 +121,30 @@ fn start_needs_matter_only_to_new_containers() {
 
 #[test]
 #[ignore = "slow"]
+fn faulty_condition_is_shown_with_its_error() {
+    for (condition, error) in
+        [("it.metdata.name != 'a'", "metdata"), ("it.metadata.name", "the value is")]
+    {
+        let service = format!(
+            "service = [{{ name = 'web', start-parses = 'configmaps', start-accepts = {condition:?} }}]\n"
+        );
+        let shop = Shop::with(
+            "condition",
+            &(service + &step("+1s", "action = 'delete'\nobject = 'pods'")),
+        );
+        assert_says(&screen(&["run", &shop.file]), &["`start-accepts` fails", error], &[]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn search_names_a_cycle_of_start_needs() {
     let services = "service = [{ name = 'web', start-calls = ['cart'] }, { name = 'cart', start-calls = ['web'] }]";
     let shop = Shop::with("cycle", services);
+    // Old pods that linger must not hide it.
+    let hook = "lifecycle: {preStop: {sleep: {seconds: 5}}}";
+    let manifest = MANIFEST.replace("image: web:1", &format!("image: web:1\n          {hook}"));
+    shop.write("shop.yaml", &manifest.replace(r#""cart:1","#, &format!(r#""cart:1", {hook},"#)));
     let cache = shop.folder.to_string_lossy();
     let page = screen(&[
         "interactions",
@@ -134,5 +155,5 @@ fn search_names_a_cycle_of_start_needs() {
         "--cache",
         &cache,
     ]);
-    assert_says(&page, &["would not come back", "in the cycle web → cart → web"], &[]);
+    assert_says(&page, &["would not come back", "in the cycle web → cart → web"], &["crashes;"]);
 }

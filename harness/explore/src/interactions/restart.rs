@@ -3,8 +3,11 @@
 //! Running pods can work while new ones cannot start, so no fault on one target need show such a hazard.
 
 use harness_scenario::lists::distinct;
+use harness_scenario::manifests::InstalledWorkload;
 use harness_scenario::outcome::StateKind;
-use harness_scenario::{Action, ObjectAction, Scenario, Selection};
+use harness_scenario::{
+    Action, FaultAction, ObjectAction, Programs, ResolvedTarget, Scenario, Selection,
+};
 
 use super::runner::{Open, Runner};
 use super::{Candidate, Options, SearchError, Stage, diagnosis};
@@ -47,8 +50,16 @@ pub(super) fn hazard(
         };
         (0.0, Action::Object(ObjectAction::Delete(pods)))
     };
-    let steps =
-        distinct(workloads.iter().map(|it| &it.namespace)).into_iter().map(delete).collect();
+    // A pod that is still shutting down would answer the calls of the new ones.
+    let kill = |own: &InstalledWorkload| {
+        let pods = ResolvedTarget::Programs(
+            Programs::Service(own.service.clone()),
+            ResolvedTarget::All.into(),
+        );
+        (0.0, Action::Fault(FaultAction::Kill(pods.into())))
+    };
+    let deletions = distinct(workloads.iter().map(|it| &it.namespace)).into_iter().map(delete);
+    let steps = deletions.chain(workloads.iter().filter(|it| it.is_installed).map(kill)).collect();
     let starts =
         workloads.iter().map(|it| scenario.platform.profile(&it.service).start_time.as_secs());
     let stage =

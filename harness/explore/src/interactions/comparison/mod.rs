@@ -148,7 +148,7 @@ fn run_experiments(
         let deployment = deployment::prepare(versions, sides.earlier, stage, sides.pairs);
         let deployment = deployment.map_err(Failure::Invalid)?;
         comparison.deploy = Some(laboratory.deploy(deployment, !examined.is_empty())?);
-        comparison.restart_hazard = new_hazard(versions, options, open)?;
+        find_hazard(versions, options, open, comparison)?;
     }
     laboratory.examine(examined, &mut comparison.workloads)?;
     for workload in comparison
@@ -163,17 +163,24 @@ fn run_experiments(
     Ok(())
 }
 
-fn new_hazard(
+fn find_hazard(
     versions: &Versions,
     options: &Options,
     open: Open<'_, '_>,
-) -> Result<Option<String>, Failure> {
+    comparison: &mut Comparison,
+) -> Result<(), Failure> {
     let hazard = |version| {
         super::restart::hazard(versions.stage(version), options, open)
             .map_err(|it| Failure::of(version, it))
     };
-    let Some(why) = hazard(Version::Current)? else { return Ok(None) };
-    Ok(hazard(Version::Earlier)?.is_none().then_some(why))
+    let Some(why) = hazard(Version::Current)? else { return Ok(()) };
+    match hazard(Version::Earlier)? {
+        None => comparison.restart_hazard = Some(why),
+        Some(_) => comparison
+            .warnings
+            .push(format!("neither version would come back after a restart: {why}")),
+    }
+    Ok(())
 }
 
 impl ComparedWorkload {

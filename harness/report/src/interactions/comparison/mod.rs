@@ -33,7 +33,7 @@ pub fn headline(comparison: &Comparison) -> String {
         comparison
             .restart_hazard
             .as_ref()
-            .map(|_| "it would not come back after a restart".to_owned()),
+            .map(|_| "the application would not come back after a restart".to_owned()),
     );
     if let Some(deploy) = comparison.deploy.as_ref().filter(|deploy| deploy.is_worse) {
         let result = if deploy.after.blocked.is_some() { "fails" } else { "loses requests" };

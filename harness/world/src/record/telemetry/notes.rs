@@ -29,7 +29,8 @@ pub(crate) fn note(
     with(|record| {
         let at = record.now();
         let gap = match kind {
-            StateKind::OutOfMemory => 0.0,
+            // Each explains one exit.
+            StateKind::OutOfMemory | StateKind::Crashing => 0.0,
             // It is sampled every second.
             StateKind::ApiserverOverloaded => 1.5,
             _ => SAMPLE_GAP,

@@ -64,13 +64,15 @@ impl Needs {
             (Expression::compile(condition, &["it"])?, Variables::new());
         for object in items(&list, "/items") {
             variables.set("it", object);
-            // A parser also fails if a field is missing.
-            if condition.holds(&variables) != Ok(true) {
-                let name = describe_object(
-                    &json!({ "kind": resource.kind, "metadata": object["metadata"] }),
-                );
-                return Err(format!("at its start it cannot parse {name}"));
-            }
+            let why = match condition.holds(&variables) {
+                Ok(true) => continue,
+                Ok(false) => String::new(),
+                // A parser also fails if a field is missing.
+                Err(error) => format!(", where `start-accepts` fails: {error}"),
+            };
+            let name =
+                describe_object(&json!({ "kind": resource.kind, "metadata": object["metadata"] }));
+            return Err(format!("at its start it cannot parse {name}{why}"));
         }
         Ok(())
     }
