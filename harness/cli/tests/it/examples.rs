@@ -78,8 +78,9 @@ fn ejection_turns_a_surge_into_an_outage() {
 #[ignore = "slow"]
 fn late_machines_and_a_wave_of_runs_overload_etcd() {
     check_pair("trigger-2026", "etcd is overloaded");
+    // Whether the late heartbeats cause an election is a matter of chance.
     prints(
-        &["run", &path("trigger-2026")],
+        &["run", &path("trigger-2026"), "--seed", "1"],
         &["became leader at term", "could not renew its lease"],
     );
 }

@@ -112,6 +112,7 @@ const WEB: &str = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: 
 ";
 
 /// Starts a control plane for the rest of the test, and returns its URL.
+#[expect(clippy::disallowed_methods, reason = "its clients are real processes")]
 fn start_apiserver() -> String {
     let (sender, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
