@@ -55,7 +55,8 @@ pub fn verify(
     let check_laws = |number: u64| -> Result<BTreeSet<Law>, Broken> {
         let (mut held, path) = (BTreeSet::new(), scratch(number));
         if !only_planted {
-            held = checker.check(&Case::draw(number), &path, Law::EndsAfterFix, passages)?;
+            let [.., last] = Law::ALL;
+            held = checker.check(&Case::draw(number), &path, last, passages)?;
         }
         if !args.pairs {
             let (laws, missing) = checker.check_story(number, &path, passages)?;
