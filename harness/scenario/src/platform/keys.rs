@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use apimachinery::custom::expression::Expression;
+
 use crate::{format_duration, parse_duration};
 
 /// The keys that a file sets, with the text of their values.
@@ -83,7 +85,7 @@ macro_rules! schema {
 
             fn set(&mut self, key: &str, text: &str) -> Result<(), String> {
                 match key {
-                    $($key => self.$field = ($parse)(text).map_err(|allowed| allowed.to_string())?,)*
+                    $($key => self.$field = ($parse)(text).map_err(|allowed| allowed.with_mistake())?,)*
                     _ => return Err("another key".to_owned()),
                 }
                 Ok(())
@@ -102,6 +104,8 @@ pub struct Allowed {
     pub(crate) words: Vec<String>,
     examples: Option<&'static str>,
     is_optional: bool,
+    /// What is wrong with a value, if the range alone does not show it.
+    mistake: Option<String>,
 }
 
 impl Allowed {
@@ -111,6 +115,10 @@ impl Allowed {
 
     fn such_as(self, examples: &'static str) -> Self {
         Allowed { examples: Some(examples), ..self }
+    }
+
+    pub(super) fn with_mistake(&self) -> String {
+        self.to_string() + &self.mistake.as_ref().map_or_default(|it| format!(" ({it})"))
     }
 }
 
@@ -133,6 +141,26 @@ pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 pub(super) const HOUR: Duration = Duration::from_hours(1);
 pub(super) const DAY: Duration = Duration::from_hours(24);
+
+/// Reads a condition, or `none`. It cannot be [`optional`], because `false` is a condition too.
+pub(super) fn condition(text: &str) -> Parsed<Option<String>> {
+    if text.eq_ignore_ascii_case("none") {
+        return Ok(None);
+    }
+    let compiled = compile_cel(text, &["it"]).map_err(|mistake| Allowed {
+        is_optional: true,
+        mistake: Some(mistake),
+        ..Allowed::new("a CEL condition on `it`")
+    });
+    compiled.map(|_| Some(text.to_owned()))
+}
+
+/// Compiles an expression. The error is one line, which starts with the position.
+pub(crate) fn compile_cel(text: &str, variables: &[&str]) -> Result<Expression, String> {
+    Expression::compile(text, variables).map_err(|why| {
+        why.lines().next().unwrap_or_default().trim_start_matches("ERROR: <input>:").to_owned()
+    })
+}
 
 pub(super) fn optional<T>(parse: impl Fn(&str) -> Parsed<T>) -> impl Fn(&str) -> Parsed<Option<T>> {
     move |text| match text {

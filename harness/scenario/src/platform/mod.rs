@@ -17,8 +17,8 @@ use keys::{
     size_within, switch, time,
 };
 
-pub(crate) use keys::names;
 pub use keys::{Keys, Schema, describe_size};
+pub(crate) use keys::{compile_cel, names};
 pub use profile::{ApiRequest, Connection, Profile, Role};
 pub use route_stream::RouteStream;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::keys::{
-    Allowed, DAY, HOUR, MILLISECOND, MINUTE, Parsed, SECOND, ZERO, count, cpu, name, names, one_of,
-    optional, schema, share, size, size_within, switch, time,
+    DAY, HOUR, MILLISECOND, MINUTE, Parsed, SECOND, ZERO, condition, count, cpu, name, names,
+    one_of, optional, schema, share, size, size_within, switch, time,
 };
 
 /// The program in the pods of a service.
@@ -112,7 +112,7 @@ schema! {
         /// A resource, such as `ingresses`, whose objects in all namespaces a container reads when it starts.
         "start-parses" start_parses: Option<String>, optional(resource);
         /// A CEL condition on each of those objects, as `it`. The container exits if one does not meet it.
-        "start-accepts" start_accepts: Option<String>, optional(condition);
+        "start-accepts" start_accepts: Option<String>, condition;
         /// Whether the service records each request in the bank's database. By default, only `ledger` and
         /// `prepaid-ledger` do.
         "books" books: Option<bool>, |text| switch(text).map(Some);
@@ -184,11 +184,6 @@ schema! {
 
 fn resource(text: &str) -> Parsed<String> {
     Ok(text.to_owned())
-}
-
-fn condition(text: &str) -> Parsed<String> {
-    let compiled = apimachinery::custom::expression::Expression::compile(text, &["it"]);
-    compiled.map(|_| text.to_owned()).map_err(|_| Allowed::new("a CEL condition on `it`"))
 }
 
 impl Profile {

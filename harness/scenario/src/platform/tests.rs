@@ -41,3 +41,39 @@ fn settings_replace_the_names_in_braces() {
         Some(2000 << 20)
     );
 }
+
+/// Returns `retry-storm` with a start condition for its backend.
+fn with_condition(condition: &str) -> Result<Scenario, String> {
+    let keys = format!("cpu-limit = 1\nstart-parses = 'services'\nstart-accepts = {condition:?}");
+    let text = source("retry-storm").expect("built in").text.replacen("cpu-limit = 1", &keys, 1);
+    Scenario::parse("a", "a", &text).map_err(|error| error.to_string())
+}
+
+#[test]
+fn start_condition_stays_as_written() {
+    let read = |condition: &str| {
+        let scenario = with_condition(condition).unwrap_or_else(|error| panic!("{error}"));
+        scenario.platform.profile("backend").start_accepts
+    };
+    for condition in [
+        "it.spec.clusterIP != 'None'",
+        "!it.metadata.name.startsWith('bad')",
+        "it.metadata.annotations.note != 'two  spaces'",
+        "!it.metadata.name.matches('^a{2}')",
+        "it.metadata.labels != {'tier': 'Gold'}",
+        "false",
+    ] {
+        assert_eq!(read(condition).as_deref(), Some(condition));
+    }
+    assert_eq!(read("None"), None);
+    let retries = find("retry-storm").expect("built in").defaults().level("retries").to_owned();
+    assert_eq!(read("size(it) > {retries}"), Some(format!("size(it) > {retries}")));
+}
+
+#[test]
+fn invalid_start_condition_is_refused_with_the_mistake() {
+    for (condition, mistake) in [("it.kind ==", "(1:11: "), ("item.kind == 'A'", "'item'")] {
+        let error = with_condition(condition).expect_err(condition);
+        assert!(error.contains(mistake), "{error}");
+    }
+}

@@ -16,8 +16,10 @@ use crate::format::Format;
 use crate::settings::Settings;
 use crate::spelling::{keyword, quantity};
 
+/// The one optional key of a service whose value is CEL.
+pub(super) const CONDITION: &str = "start-accepts";
 /// The keys of text that keeps its letter case.
-const FREE_TEXT: [&str; 20] = [
+const FREE_TEXT: [&str; 21] = [
     "title",
     "reason",
     "summary",
@@ -38,6 +40,7 @@ const FREE_TEXT: [&str; 20] = [
     "for-each",
     "when",
     "until",
+    CONDITION,
 ];
 /// The keys of strings that people write without quotes: `kubernetes = 1.10`, `levels = [3, 5]`.
 pub(super) const NUMERALS: [&str; 10] = [

@@ -1,5 +1,6 @@
 //! Checks a table of optional keys against its schema.
 
+use super::document::CONDITION;
 use super::file::WrittenKeys;
 use super::values::time_text;
 use crate::error::{Problem, not_among, problem};
@@ -9,7 +10,8 @@ use crate::platform::{Keys, Schema};
 pub(super) fn read<S: Schema>(written: &WrittenKeys) -> Result<Keys, Problem> {
     let (mut table, mut keys) = (S::default(), Keys::new());
     for (key, value) in written {
-        let (name, text) = (key.get_ref(), with_usual_unit(&time_text(value)));
+        let (name, text) = (key.get_ref(), time_text(value));
+        let text = if name == CONDITION { text } else { with_usual_unit(&text) };
         if !S::KEYS.contains(&name.as_str()) {
             return Err(not_among(key.span(), "the key", name, S::KEYS.iter().copied()));
         }

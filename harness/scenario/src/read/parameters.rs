@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::document::CONDITION;
 use crate::Settings;
 use crate::error::{Problem, not_among, problem};
 
@@ -81,6 +82,17 @@ impl Parameters {
             let help = "use the `patch` action with \"spec: {replicas: $(…)}\"";
             let help = (key == "replicas").then(|| help.to_owned());
             return Err(Problem { span, message: format!("`{key}` cannot have `$(…)`"), help });
+        }
+        if key == CONDITION {
+            // CEL has braces of its own, in maps and regular expressions.
+            for (name, to) in &self.values {
+                let braced = format!("{{{name}}}");
+                if text.contains(&braced) {
+                    *text = text.replace(&braced, to).into();
+                    self.used.borrow_mut().insert(name.clone());
+                }
+            }
+            return Ok(());
         }
         let Some((before, rest)) = text.split_once('{') else { return Ok(()) };
         let (name, after) =

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use apimachinery::Schema;
-use apimachinery::custom::expression::{Expression, Variables};
+use apimachinery::custom::expression::Variables;
 use apimachinery::schema::Type;
 use serde_json::{Value, json};
 use toml::Spanned;
@@ -205,9 +205,7 @@ impl<'i> Checker<'i> {
     /// Returns the value of an expression with the examples, unless it depends on objects.
     fn check(&mut self, text: &str) -> Result<Option<Value>, Mistake> {
         let names: Vec<&str> = self.bound.keys().copied().collect();
-        let expression = Expression::compile(text, &names).map_err(|why| {
-            let first =
-                why.lines().next().unwrap_or_default().trim_start_matches("ERROR: <input>:");
+        let expression = crate::platform::compile_cel(text, &names).map_err(|why| {
             let help = match text.contains(".memory") {
                 true => {
                     "`memory` is a number of bytes: compare it with quantity('100Mi').asInteger()"
@@ -215,7 +213,7 @@ impl<'i> Checker<'i> {
                 }
                 false => format!("variables: {}", names.join(", ")),
             };
-            (format!("invalid expression: {first}"), Some(help))
+            (format!("invalid expression: {why}"), Some(help))
         })?;
         let chains = chains(text);
         for chain in &chains {

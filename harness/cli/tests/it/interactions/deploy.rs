@@ -236,12 +236,18 @@ fn change_that_cannot_start_is_a_finding_with_a_comment() {
 fn object_that_only_new_pods_cannot_parse_fails() {
     let route = |name: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name } });
     let web = deployment("web", 1);
-    let application = application(&web, &["web"]);
-    for (name, status) in [("bad-route", 1), ("good-route", 0)] {
-        application.change(&[web.clone(), vec![route(name)]].concat(), &["web"]);
-        let needs = "service = [{ name = 'web', start-parses = 'configmaps', start-accepts = \"it.metadata.name != 'bad-route'\" }]";
+    let needs = "service = [{ name = 'web', start-parses = 'configmaps', start-accepts = \"!it.metadata.name.startsWith('bad')\" }]";
+    let hazard = "cannot parse configmap/bad-route";
+    for (before, after, status, parts) in [
+        ("good-route", "bad-route", 1, &[hazard][..]),
+        ("old-route", "good-route", 0, &[]),
+        ("bad-old-route", "bad-route", 0, &["neither version would come back", hazard]),
+    ] {
+        let application = application(&[web.clone(), vec![route(before)]].concat(), &["web"]);
+        application.change(&[web.clone(), vec![route(after)]].concat(), &["web"]);
         application.folder.write("shop.toml", &(application.folder.read("shop.toml") + needs));
         let page = words(&compare(&application, "", status).0);
-        assert_eq!(page.contains("cannot parse configmap/bad-route"), status == 1, "{page}");
+        assert!(parts.iter().all(|part| page.contains(part)), "{page}");
+        assert_eq!(page.contains("cannot parse"), !parts.is_empty(), "{page}");
     }
 }
