@@ -36,6 +36,10 @@ pub fn all() -> Vec<String> {
     all.extend(anatomy::internal::faults().map(|(names, _)| format!("faults {}", names[0])));
     let mut tables = Vec::from(roots().map(|(name, schema)| (name.to_owned(), schema)));
     while let Some((path, schema)) = tables.pop() {
+        // These keys are the options of the command, so its `--help` describes them.
+        if path == "test.search" {
+            continue;
+        }
         all.extend(own_keys(&path, &schema).iter().map(|(key, _)| format!("keys {path} {key}")));
         for (key, inner) in reference::keys(&schema) {
             assert!(

@@ -5,7 +5,7 @@
 //! * `keys TABLE [KEY…]`, where a table is a path such as `scenario.workload.journey`, `webhook` or `test.check`
 //! * `actions NAME…`, `faults NAME…` (of operator tests) and `checks`
 //!
-//! Each key, action and fault has to be in some table.
+//! Each key, action and fault has to be in some table, except the keys of `[search]`.
 
 mod definitions;
 
