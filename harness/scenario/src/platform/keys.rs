@@ -158,7 +158,8 @@ pub(super) fn condition(text: &str) -> Parsed<Option<String>> {
 /// Compiles an expression. The error is one line, which starts with the position.
 pub(crate) fn compile_cel(text: &str, variables: &[&str]) -> Result<Expression, String> {
     Expression::compile(text, variables).map_err(|why| {
-        why.lines().next().unwrap_or_default().trim_start_matches("ERROR: <input>:").to_owned()
+        let first = why.lines().next().unwrap_or_default();
+        first.trim_start_matches("compilation failed: ERROR: <input>:").to_owned()
     })
 }
 

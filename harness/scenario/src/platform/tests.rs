@@ -42,10 +42,31 @@ fn settings_replace_the_names_in_braces() {
     );
 }
 
-/// Returns `retry-storm` with a start condition for its backend.
+const WITH_CONDITION: &str = r#"
+title = "A"
+time-zero = 2024-05-14T14:00:00Z
+manifests = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+"""
+cluster = { zones = ["a"], namespace = "shop", etcd-members = 1, apiservers = 1 }
+act = [{ name = "day", starts = "14:00", ends = "14:01" }]
+number = [{ name = "limit", default = 3, min = 1, max = 9 }]
+service = [{ name = "web", retries = "{limit}", start-parses = "services", start-accepts = "CONDITION" }]
+
+[workload]
+patience = "3s"
+journey = [{ name = "visits", entry = "app", path = ["web"], rate = 1, objective = 0.9 }]
+"#;
+
 fn with_condition(condition: &str) -> Result<Scenario, String> {
-    let keys = format!("cpu-limit = 1\nstart-parses = 'services'\nstart-accepts = {condition:?}");
-    let text = source("retry-storm").expect("built in").text.replacen("cpu-limit = 1", &keys, 1);
+    let text = WITH_CONDITION.replace("CONDITION", condition);
     Scenario::parse("a", "a", &text).map_err(|error| error.to_string())
 }
 
@@ -53,7 +74,7 @@ fn with_condition(condition: &str) -> Result<Scenario, String> {
 fn start_condition_stays_as_written() {
     let read = |condition: &str| {
         let scenario = with_condition(condition).unwrap_or_else(|error| panic!("{error}"));
-        scenario.platform.profile("backend").start_accepts
+        scenario.platform.profile("web").start_accepts
     };
     for condition in [
         "it.spec.clusterIP != 'None'",
@@ -66,8 +87,7 @@ fn start_condition_stays_as_written() {
         assert_eq!(read(condition).as_deref(), Some(condition));
     }
     assert_eq!(read("None"), None);
-    let retries = find("retry-storm").expect("built in").defaults().level("retries").to_owned();
-    assert_eq!(read("size(it) > {retries}"), Some(format!("size(it) > {retries}")));
+    assert_eq!(read("size(it) > {limit}").as_deref(), Some("size(it) > 3"));
 }
 
 #[test]

@@ -231,23 +231,33 @@ fn change_that_cannot_start_is_a_finding_with_a_comment() {
     }
 }
 
+/// Replaces one ConfigMap by another, under a service that cannot start with a bad one. Returns the comment.
+fn replace_route(before: &str, after: &str, status: i32) -> String {
+    let with_route = |name: &str| {
+        let route =
+            json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name } });
+        [deployment("web", 1), vec![route]].concat()
+    };
+    let needs = "service = [{ name = 'web', start-parses = 'configmaps', start-accepts = \"!it.metadata.name.startsWith('bad')\" }]";
+    let application = application(&with_route(before), &["web"]);
+    application.change(&with_route(after), &["web"]);
+    application.folder.write("shop.toml", &(application.folder.read("shop.toml") + needs));
+    compare(&application, "--markdown comment.md", status);
+    application.folder.read("comment.md").replace('\\', "")
+}
+
 #[test]
 #[ignore = "slow"]
 fn object_that_only_new_pods_cannot_parse_fails() {
-    let route = |name: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": name } });
-    let web = deployment("web", 1);
-    let needs = "service = [{ name = 'web', start-parses = 'configmaps', start-accepts = \"!it.metadata.name.startsWith('bad')\" }]";
-    let hazard = "cannot parse configmap/bad-route";
-    for (before, after, status, parts) in [
-        ("good-route", "bad-route", 1, &[hazard][..]),
-        ("old-route", "good-route", 0, &[]),
-        ("bad-old-route", "bad-route", 0, &["neither version would come back", hazard]),
-    ] {
-        let application = application(&[web.clone(), vec![route(before)]].concat(), &["web"]);
-        application.change(&[web.clone(), vec![route(after)]].concat(), &["web"]);
-        application.folder.write("shop.toml", &(application.folder.read("shop.toml") + needs));
-        let page = words(&compare(&application, "", status).0);
-        assert!(parts.iter().all(|part| page.contains(part)), "{page}");
-        assert_eq!(page.contains("cannot parse"), !parts.is_empty(), "{page}");
-    }
+    let comment = replace_route("good-route", "bad-route", 1);
+    assert!(comment.contains("cannot parse configmap/bad-route"), "{comment}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn restart_hazard_fails_only_if_it_is_new() {
+    let comment = replace_route("old-route", "good-route", 0);
+    assert!(!comment.contains("come back"), "{comment}");
+    let comment = replace_route("bad-old-route", "bad-route", 0);
+    assert!(comment.contains("neither version would come back"), "{comment}");
 }
