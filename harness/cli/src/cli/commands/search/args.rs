@@ -157,7 +157,7 @@ pub struct Settings {
     /// The virtual time that the services have to recover from a fault [default: 1m]
     #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SUITE)]
     pub recovery_time: Option<Time>,
-    /// The virtual time that the suite may take besides [default: 5m]
+    /// The virtual time that the suite may take, not counting faults and recovery [default: 5m]
     #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SUITE)]
     pub timeout: Option<Time>,
 
@@ -234,7 +234,7 @@ impl Settings {
                 (Value::Array(old), Value::Array(new))
                     if !["command", "faults"].contains(&&*key) =>
                 {
-                    old.extend(new)
+                    extend(&key, old, new)
                 }
                 (old, new) => *old = new,
             }
@@ -288,6 +288,20 @@ impl Settings {
             Err("--without-faults leaves no fault".to_owned())
         } else {
             Ok(kinds)
+        }
+    }
+}
+
+/// Adds options to the list `key` of a file. A printed replay command can be older than the file, and repeat its entries.
+fn extend(key: &str, list: &mut Vec<Value>, options: Vec<Value>) {
+    let names_a_host = ["program", "postgres", "redis"].contains(&key);
+    let host = |entry: &Value| entry.as_str()?.split('=').next().map(str::to_owned);
+    let in_file = list.len();
+    for new in options {
+        let is_replaced = |old: &Value| *old == new || names_a_host && host(old) == host(&new);
+        match list[..in_file].iter().position(is_replaced) {
+            Some(index) => list[index] = new,
+            None => list.push(new),
         }
     }
 }
@@ -347,5 +361,33 @@ impl Described for Settings {
             let is_list = matches!(option.get_action(), ArgAction::Append);
             field(name, &[&help], &[], true, &[if is_list { text_or_list() } else { json!({}) }])
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn option_replaces_the_same_entry_of_a_file_in_its_place() {
+        for (key, file, options, both) in [
+            ("program", ["a=old", "b=b"], ["c=c", "a=new"], &["a=new", "b=b", "c=c"][..]),
+            ("postgres", ["db", "other"], ["db=schema.sql", "other"], &["db=schema.sql", "other"]),
+            ("redis", ["a", "b"], ["b", "c"], &["a", "b", "c"]),
+            (
+                "prepare",
+                ["db=one", "db=two"],
+                ["db=two", "db=three"],
+                &["db=one", "db=two", "db=three"],
+            ),
+        ] {
+            let settings = |list: &[&str]| -> Settings {
+                serde_json::from_value(json!({ key: list })).expect("settings")
+            };
+            let merged = settings(&file).with(&settings(&options)).expect("settings");
+            assert_eq!(merged.given().expect("keys"), [(key.to_owned(), json!(both))]);
+        }
     }
 }

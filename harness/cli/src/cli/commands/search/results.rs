@@ -12,7 +12,7 @@ pub const FORMAT: Format = Format::new("result of anatomy search", 1);
 pub const SUITE: &str = "anatomy search";
 
 /// What the library calls things, and what the command does.
-const WORDING: [(&str, &str); 16] = [
+const WORDING: [(&str, &str); 17] = [
     ("the test returned an error: ", ""),
     ("the baseline fails without any injected fault: ", "without any fault, "),
     ("raise `budget` or ANATOMY_SCHEDULES", "raise --schedules"),
@@ -21,6 +21,7 @@ const WORDING: [(&str, &str); 16] = [
         "Choose other --faults, and allow",
     ),
     ("no `chaos` call allows the fault there", "the service is spared"),
+    ("search again without the schedule", "move it to a moment that still occurs, or remove it"),
     ("the test passes without any one", "it passes without any one"),
     (" (set RUST_LOG for more)", " (--artifacts saves all)"),
     ("`real_time_limit`", "--max-time"),
