@@ -40,7 +40,7 @@ fn expected_seconds(act: &Act) -> f64 {
 }
 
 /// CPU time of a simulated second for each worker and for each service of a bank, and that of a
-/// request, in seconds. docs/performance.md, "Runs of a scenario", has the measurements.
+/// request, in seconds. The benchmark `scaling` measures them.
 const WORKER: f64 = 0.46e-3;
 const SERVICE: f64 = 0.07e-3;
 const REQUEST: f64 = 0.7e-3;
