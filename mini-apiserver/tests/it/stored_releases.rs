@@ -66,6 +66,11 @@ async fn objects_of_earlier_versions_are_served_whole() {
         ("bcf7ca48-1.8", Version::V1_8, Version::V1_8),
         ("bcf7ca48-1.10", Version::V1_10, Version::V1_10),
         ("bcf7ca48-1.35", Version::V1_35, Version::V1_35),
+        ("2bf18f98-1.5", Version::V1_5, Version::V1_5),
+        ("2bf18f98-1.7", Version::V1_7, Version::V1_7),
+        ("2bf18f98-1.8", Version::V1_8, Version::V1_8),
+        ("2bf18f98-1.10", Version::V1_10, Version::V1_10),
+        ("2bf18f98-1.35", Version::V1_35, Version::V1_35),
     ] {
         let (rig, objects) = load(name).await;
         assert_eq!(rig.claim(None).await, Ok(recognised), "{name}");
@@ -92,6 +97,7 @@ async fn stored_token_keeps_its_account_and_its_permissions() {
         "0be81dd9-1.35",
         "f07761f2-1.35",
         "bcf7ca48-1.35",
+        "2bf18f98-1.35",
     ] {
         let (rig, objects) = load(name).await;
         let _apiserver = rig.apiserver(Version::V1_35).await;

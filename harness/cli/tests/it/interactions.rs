@@ -219,7 +219,7 @@ fn stored_shop(release: &str) -> Folder {
 #[test]
 #[ignore = "slow"]
 fn stored_result_with_manifests_shows_what_is_fixed() {
-    for release in ["0be81dd9", "f07761f2", "bcf7ca48"] {
+    for release in ["0be81dd9", "f07761f2", "bcf7ca48", "2bf18f98"] {
         let folder = stored_shop(release);
         let check = "--only rollout:api --no-fixes --against against.json";
         assert_eq!(search(&folder, check, "same", 0)["rechecked"][0]["status"], "still-failing");

@@ -221,7 +221,7 @@ fn rows_of_every_release_are_continued_and_replaced_by_no_other_output() {
     let releases = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored"));
     let releases = releases.expect("a directory").flatten().map(|entry| entry.path());
     let releases = Vec::from_iter(releases.filter(|path| path.is_dir()));
-    assert!(releases.len() >= 9, "{releases:?}");
+    assert!(releases.len() >= 10, "{releases:?}");
     for release in releases {
         for name in ["sweep.rows", "cover.rows"] {
             fs::copy(release.join(name), folder.path(name)).expect(name);

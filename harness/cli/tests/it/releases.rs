@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::program::anatomy;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
-const RELEASES: [&str; 9] = [
+const RELEASES: [&str; 10] = [
     "761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2",
-    "bcf7ca48",
+    "bcf7ca48", "2bf18f98",
 ];
 
 /// Returns the scenarios of all releases, without their ending.
@@ -69,7 +69,7 @@ fn outcomes_of_earlier_releases_get_typed_data() {
 
 #[test]
 fn outcomes_of_earlier_releases_open_whole() {
-    assert_eq!(scenarios().count(), 30);
+    assert_eq!(scenarios().count(), 34);
     for file in scenarios().map(|name| name + ".json") {
         let text = read(&file);
         let outcome = Outcome::from_json(&text).expect(&file);

@@ -341,23 +341,6 @@ fn three_bugs_of_the_shop_are_found_with_its_unchanged_test() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn suite_runs_in_the_image_of_a_compose_service() {
-    let Some(project) = Project::new("").filter(|_| test_support::requires("docker-compose"))
-    else {
-        return;
-    };
-    let suite = r#"python3 -c "import urllib.request as it; it.urlopen(it.Request('http://localhost/items/a', method='PUT'))""#;
-    let check = r#"--check-in db --check 'PGPASSWORD=secret psql -h db -U postgres -Atc "select count from stock" | grep -x 10'"#;
-    let replay = "--replay 'kill db after its 1st read from api executing insert, for 500ms'";
-    project.run(
-        &format!("anatomy search --in api {check} {replay} -- {suite}"),
-        0,
-        &["repeated request: 1; excused: 0"],
-    );
-}
-
-#[test]
 fn results_hide_the_secrets_of_the_command_line() {
     let Some(project) = Project::new("get key; exit 1") else { return };
     let line = "anatomy search --program 'api=API_TOKEN=hunter2 python3 store.py' --env DB=postgres://u:hunter2@db/x \

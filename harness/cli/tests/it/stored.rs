@@ -3,6 +3,7 @@
 //! Each folder here has files that the release of its name wrote, most of them for `tiny.toml`.
 //! `tests/stored/write.sh` makes the folder of a release.
 
+mod search_command;
 mod test_command;
 
 use std::path::{Path, PathBuf};
@@ -20,9 +21,9 @@ use harness_report::incident_report::{read_maps, read_sealing};
 use harness_scenario::outcome::Severity;
 use harness_scenario::{Outcome, Scenario};
 
-const RELEASES: [&str; 9] = [
+const RELEASES: [&str; 10] = [
     "761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2",
-    "bcf7ca48",
+    "bcf7ca48", "2bf18f98",
 ];
 
 fn stored(path: &str) -> PathBuf {

@@ -3,9 +3,9 @@
 #
 # Stores what a release of anatomy writes, for the tests of later releases, in the folders RELEASE
 # here and in ../releases. They must already have the inputs, with the keys that are new in the
-# release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml, fragile-shop.toml and the
-# files that they name here, and the scenarios bank, etcd, shop and machines there.
-# Caches and digest traces are disposable, and have no samples. Needs curl, jq and python3.
+# release: anatomy.toml, image.toml, changes.toml, upgrade.toml, healthy.toml, fragile-shop.toml, search*.toml and
+# the files that they name here, and the scenarios bank, etcd, shop and machines there.
+# Caches and digest traces are disposable, and have no samples. Needs jq, and the tools of .ci/env.
 set -eu
 here=$(dirname "$(realpath "$0")")
 stored=$here/$2 releases=$here/../releases/$2 root=$here/../../../..
@@ -68,3 +68,21 @@ exit 2
 END
 anatomy test --schedules 100 --through "sh launcher" || [ $? = 2 ]
 cp schedules.txt "$stored"
+
+mkdir "$work/search" && cd "$work/search"
+cp "$stored"/search{,-servers,-compose,-alone}.toml "$root"/tests/programs/{shop/*,it/threads/wallet.py} .
+ln -s "$ANATOMY_IMAGES" images
+search() { # search RESULT STATUS SETTINGS [OPTION...]
+  local status=0
+  anatomy search --json "$1.json" --config "$3.toml" "${@:4}" || status=$?
+  [ $status = "$2" ]
+  sed "s|$work||g" "$1.json" > "$stored/search-$1.json"
+}
+search passed 0 search
+search failed 1 search --env TRAITS=forgets
+search inconclusive 1 search -- true
+search accepted 0 search --env TRAITS=forgets --accept
+cp search.accepted.toml "$stored"
+search servers 1 search-servers
+search compose 0 search-compose
+search alone 1 search-alone

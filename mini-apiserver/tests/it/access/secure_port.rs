@@ -103,9 +103,10 @@ async fn kubeconfig_outlasts_a_restart_with_the_same_certificate_folder() {
 /// The stored certificates are valid until the year 4096.
 #[tokio::test]
 async fn certificate_folder_of_an_earlier_release_is_used_unchanged() {
-    for release in
-        ["1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2", "bcf7ca48"]
-    {
+    for release in [
+        "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2", "bcf7ca48",
+        "2bf18f98",
+    ] {
         let stored = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join(format!("tests/stored/{release}-certificates"));
         let names = [

@@ -41,6 +41,7 @@ fn backups_of_former_releases_and_of_this_one_restore_whole() {
         (fixture!("0be81dd9/backup.db"), Some(1), fixture!("0be81dd9/hash.json")),
         (fixture!("f07761f2/backup.db"), Some(1), fixture!("f07761f2/hash.json")),
         (fixture!("bcf7ca48/backup.db"), Some(1), fixture!("bcf7ca48/hash.json")),
+        (fixture!("2bf18f98/backup.db"), Some(1), fixture!("2bf18f98/hash.json")),
     ] {
         let answer: serde_json::Value = serde_json::from_slice(answer).unwrap();
         let again = database(&restore(backup, Membership::default(), &config()).unwrap());

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use harness_env::Disk;
 use harness_env::disk::Open;
 
-const RELEASES: [&str; 9] = [
+const RELEASES: [&str; 10] = [
     "761d643", "c2033d1", "1ebddd0d", "4fa67815", "5541c591", "d660433d", "0be81dd9", "f07761f2",
-    "bcf7ca48",
+    "bcf7ca48", "2bf18f98",
 ];
 
 /// The files of a data directory, by their paths from its parent.

@@ -21,13 +21,16 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use crate::postgres::{connect, installed};
-use crate::{REDIS, assert_contains, secs};
+use crate::{REDIS, assert_contains, secs, stored_pins};
 
 const PATIENCE: Duration = Duration::from_secs(200);
 /// Starts the message of each invariant, so that another failure does not count as a find.
 const VIOLATION: &str = "violation:";
 /// The pins that `search_finds_the_bug` has printed in each release. Never edit these files.
-const STORED: [&str; 1] = [include_str!("../../stored/bcf7ca48/services.txt")];
+const STORED: [&str; 2] = [
+    include_str!("../../stored/bcf7ca48/services.txt"),
+    include_str!("../../stored/2bf18f98/services.txt"),
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Version {
@@ -142,10 +145,7 @@ fn find(name: &str, service: impl AsyncFn(Sim, Version) -> Result + Sync) {
 }
 
 fn replay_stored_pins(name: &str, service: impl AsyncFn(Sim, Version) -> Result + Sync) {
-    let lines = STORED.iter().flat_map(|file| file.lines());
-    let pins = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(name)?.strip_prefix(": ")));
-    assert!(!pins.is_empty(), "no release has stored a pin for {name}");
-    for pin in pins {
+    for pin in stored_pins(&STORED, name) {
         let test = async |sim| service(sim, Version::Faulty).await;
         let failure = sim().schedule(pin).try_run(test).unwrap_err();
         assert!(failure.message.contains(VIOLATION), "{pin}: {failure}");
@@ -203,10 +203,10 @@ services! {
     inputs::large_import_in_chunks pinned,
     inputs::last_seat_sold_twice pinned,
     inputs::urgent_job_queued_twice pinned,
-    operations::midnight,
-    operations::demoted_primary,
-    operations::cached_address,
-    operations::migration_breaks_the_old_version,
+    operations::midnight pinned,
+    operations::demoted_primary pinned,
+    operations::cached_address pinned,
+    operations::migration_breaks_the_old_version pinned,
 }
 
 #[test]

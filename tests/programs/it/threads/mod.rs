@@ -13,11 +13,13 @@ use std::process::Command;
 
 use anatomy_cluster::{Chaos, Failure, Program, Result, Sim, sim};
 
-use crate::assert_contains;
+use crate::{assert_contains, stored_pins};
 
 /// Starts the message of each invariant, so that another failure does not count as a find.
 const VIOLATION: &str = "violation:";
 const BUDGET: usize = 100;
+/// The pins that `search_finds_the_race` has printed in each release. Never edit these files.
+const STORED: [&str; 1] = [include_str!("../../stored/2bf18f98/threads.txt")];
 
 fn is_fixed() -> bool {
     std::env::var_os("FIXED").is_some()
@@ -108,6 +110,18 @@ macro_rules! races {
                 println!("{failure}");
                 assert_contains(&failure.message, VIOLATION);
                 assert!(failure.schedule().kinds().contains(&Chaos::Stall), "{failure}");
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn pins_of_earlier_releases_show_the_race() {
+                require!($($required),*);
+                let program = $program;
+                for pin in stored_pins(&STORED, stringify!($race)) {
+                    let test = async |sim| $test(sim, program.clone()).await;
+                    let failure = sim().schedule(pin).try_run(test).expect_err(pin);
+                    assert_contains(&failure.message, VIOLATION);
+                }
             }
 
             #[test]

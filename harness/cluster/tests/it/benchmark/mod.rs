@@ -28,10 +28,11 @@ const SEEDS: u64 = 500;
 const KINDS: &[Chaos] = Chaos::ANY;
 
 /// What `search_finds_the_bug` has printed in each release. Never edit these files.
-const STORED: [&str; 3] = [
+const STORED: [&str; 4] = [
     include_str!("../../stored/0be81dd9/benchmark.txt"),
     include_str!("../../stored/f07761f2/benchmark.txt"),
     include_str!("../../stored/bcf7ca48/benchmark.txt"),
+    include_str!("../../stored/2bf18f98/benchmark.txt"),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
