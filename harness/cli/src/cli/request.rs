@@ -1,14 +1,18 @@
 //! Builds a request for a run from the arguments. All checks happen before the run.
 
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
 use super::args::RunOptions;
 use super::error::CliError;
-use harness_scenario::given_programs;
 use harness_scenario::recipe::{Change, RecipeError};
 use harness_scenario::{self as scenario, Request, Scenario, Settings};
 use harness_world as world;
+use object::elf::FileHeader64;
+use object::read::elf::{FileHeader, SectionHeader};
+use object::{NativeEndian, ReadCache};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Returns whether machines or pods of a run have real programs.
 pub fn runs_real_programs(request: &Request) -> bool {
@@ -125,7 +129,15 @@ pub const RUNNING_PROGRAM: &str = "/proc/self/exe";
 
 /// Returns a hash of this program. Runs of different builds are not comparable.
 pub fn program_hash() -> String {
-    given_programs::hash(&[RUNNING_PROGRAM.into()]).unwrap_or_else(|_| "unknown".to_owned())
+    // Hashing the file would take longer than a small run, so this takes the linker's hash (see build.rs).
+    let build_id = || {
+        let file = &ReadCache::new(File::open(RUNNING_PROGRAM).ok()?);
+        let header = FileHeader64::<NativeEndian>::parse(file).ok()?;
+        let sections = header.sections(NativeEndian, file).ok()?;
+        let (_, note) = sections.section_by_name(NativeEndian, b".note.gnu.build-id")?;
+        note.data(NativeEndian, file).ok().map(xxh3_64)
+    };
+    build_id().map_or_else(|| "unknown".to_owned(), |hash| format!("{hash:016x}"))
 }
 
 /// Creates the error for a file that cannot be written.

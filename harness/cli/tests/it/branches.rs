@@ -39,8 +39,10 @@ fn with(set: &str) -> Outcome {
 
 /// Executes runs in one worker.
 fn forked(requests: &[Request], launcher: Option<String>) -> BTreeMap<usize, Outcome> {
-    let hash = xxhash_rust::xxh3::xxh3_64(&std::fs::read(PROGRAM).expect("the program"));
-    let (build, timeout) = (format!("{hash:016x}"), Duration::from_hours(1));
+    let folder = Folder::new("build");
+    folder.output("sweep small.toml --seeds 0..1 --out rows", 0);
+    let build = parse(&folder.read("rows"))["build"].as_str().expect("a hash").to_owned();
+    let timeout = Duration::from_hours(1);
     let mut outcomes = BTreeMap::new();
     Workers { program: PROGRAM.into(), build, launcher, timeout }.execute_family(
         requests,
