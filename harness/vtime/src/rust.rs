@@ -75,11 +75,11 @@ fn search(file: &[u8]) -> Option<Panics> {
         (symbol.st_type() == STT_FUNC)
             .then(|| symbol.st_value(endian).wrapping_sub(header.e_entry(endian)))
     };
-    // A debug build has megabytes of names, and those of the standard library are near the end.
-    let after_hook = memmem::rfind_iter(names, NAME)
+    // A debug build has up to 100 MB of names, and only a forward search uses SIMD.
+    let after_hook = memmem::find_iter(names, NAME)
         .find(|&at| start_of(at) == at || names[..at].ends_with(MANGLED_PREFIX))?;
     let before_hook = HOOK_CALLERS.into_iter().find_map(|part| {
-        memmem::rfind_iter(names, part).find(|at| {
+        memmem::find_iter(names, part).find(|at| {
             // A closure inside of the function has a longer name, with more than a hash at its end.
             let rest = &names[at + part.len()..];
             memchr(0, rest) == Some(0) || rest.starts_with(b"17h") || rest.starts_with(b".")
