@@ -3,7 +3,7 @@
 //! A request counts in the bucket in which it began, so a request that times out makes the bucket
 //! bad in which the user began to wait.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -88,15 +88,26 @@ pub struct Table {
 impl Table {
     /// Adds empty buckets to those of each journey, so that all have the same.
     pub(super) fn of_buckets<'b>(journeys: impl Iterator<Item = &'b [Bucket]> + Clone) -> Self {
-        let starts: BTreeSet<i64> = journeys.clone().flatten().map(|bucket| bucket.start).collect();
+        let mut starts = Vec::new();
+        for buckets in journeys.clone() {
+            // Most journeys have a request in every bucket.
+            if !buckets.iter().map(|bucket| &bucket.start).eq(&starts) {
+                starts.extend(buckets.iter().map(|bucket| bucket.start));
+                starts.sort();
+                starts.dedup();
+            }
+        }
         let column = |buckets: &[Bucket]| {
             let at = |&start: &i64| {
                 let found = buckets.binary_search_by_key(&start, |bucket| bucket.start);
                 found.map_or(Bucket { start, ..Bucket::default() }, |n| buckets[n])
             };
-            starts.iter().map(at).collect()
+            match buckets.len() == starts.len() {
+                true => buckets.to_vec(),
+                false => starts.iter().map(at).collect(),
+            }
         };
-        Table { journeys: journeys.map(column).collect(), starts: starts.into_iter().collect() }
+        Table { journeys: journeys.map(column).collect(), starts }
     }
 
     /// Counts samples. Samples of unknown journeys are left out.

@@ -1,9 +1,11 @@
 //! Requests and outcomes for tests, made without a simulation.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+
+use harness_env::Lock;
 
 use super::{ActSpan, FaultRecord, Outcome, PoolState, RunRecord, Sample, TimelineEntry};
-use crate::{EntryPoint, Journey, Request, find};
+use crate::{EntryPoint, Journey, Request, Scenario, find};
 
 /// Returns three journeys: `feed` (uncritical), `pay` (critical) and `card` (critical, not through
 /// the mesh).
@@ -39,9 +41,16 @@ pub fn history(
     samples
 }
 
+/// Returns the built-in scenario `monzo-2017`.
+pub fn monzo() -> Arc<Scenario> {
+    static MONZO: LazyLock<Arc<Scenario>> =
+        LazyLock::new(|| Arc::new(find("monzo-2017").expect("the built-in scenario")));
+    Arc::clone(&MONZO)
+}
+
 /// Returns the request for the default run of the Monzo outage.
 pub fn request() -> Request {
-    let scenario = Arc::new(find("monzo-2017").expect("the built-in scenario"));
+    let scenario = monzo();
     let settings = scenario.defaults();
     Request::new(scenario, settings, 7)
 }
@@ -49,6 +58,20 @@ pub fn request() -> Request {
 /// Returns an outcome with the phases of the real outage: partial from 14:10, total from 15:13 to
 /// 15:31.
 pub fn outcome(request: &Request) -> Outcome {
+    // An analysis asks for thousands of outcomes of one scenario, and judging the samples is slow.
+    static JUDGED: Lock<Vec<(Arc<Scenario>, Outcome)>> = Lock::new(Vec::new());
+    let mut judged = JUDGED.lock();
+    let known = judged.iter().position(|(of, _)| Arc::ptr_eq(of, &request.scenario));
+    let index = known.unwrap_or_else(|| {
+        judged.push((Arc::clone(&request.scenario), judge(request)));
+        judged.len() - 1
+    });
+    let Outcome { seed, settings, assumptions, until, .. } =
+        Outcome::of(request, RunRecord::default());
+    Outcome { seed, settings, assumptions, until, ..judged[index].1.clone() }
+}
+
+fn judge(request: &Request) -> Outcome {
     let mut samples = Vec::new();
     for journey in &request.scenario.workload.journeys {
         let name: Arc<str> = journey.name.as_str().into();
