@@ -6,13 +6,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, TryFutureExt};
+use harness_env::Lock;
 use harness_sim::{Digest, MachineSpec, World, chance};
 use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 
 use super::builder::Builder;
-use super::sim::{KEPT_EVENTS, Sim};
+use super::sim::KEPT_EVENTS;
 use super::{artifacts, wiring};
 use crate::faults::operations::operations;
 use crate::faults::random::random_chaos;
@@ -43,13 +45,16 @@ use crate::state::{self, config, world};
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 const LOGS_BEFORE_A_FAULT: usize = 3;
 
+/// Starts a test. Without its type, all tests share the code that runs them, which would be most of a test binary.
+pub(super) type Test<'a, T> = &'a (dyn Fn() -> LocalBoxFuture<'a, Result<T>> + Sync);
+
 impl Builder {
     /// Runs the test once. `replay` is the command that repeats this seed.
     pub(super) fn execute<T: Send>(
         &self,
         seed: u64,
         replay: String,
-        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
+        test: Test<'_, T>,
     ) -> Result<Run<T>, Failure> {
         let pinned = self.config.schedule.as_ref();
         let mut builder = self.clone();
@@ -76,8 +81,17 @@ impl Builder {
         &self,
         seed: u64,
         replay: String,
-        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
+        test: Test<'_, T>,
     ) -> Execution<T> {
+        let value = Lock::new(None);
+        let keep = |returned| *value.lock() = Some(returned);
+        let Execution { result, digest, transcript, trace } =
+            self.simulate(seed, replay, &|| test().map_ok(&keep).boxed_local());
+        let take = |()| value.lock().take().expect("a run without a failure has finished its test");
+        Execution { result: result.map(take), digest, transcript, trace }
+    }
+
+    fn simulate(&self, seed: u64, replay: String, test: Test<'_, ()>) -> Execution<()> {
         // Destructors can use the files until the simulator has dropped all tasks.
         let directory = Arc::<Directory>::default();
         let artifacts = self
@@ -87,7 +101,6 @@ impl Builder {
             .or_else(artifacts::requested_directory)
             .filter(|_| self.config.detail.has_report);
         let director = async |world: World| {
-            let mut value = None;
             world.keep_logs(KEPT_EVENTS);
             let hosts = self.machines().iter().map(|machine| machine.name().to_owned()).collect();
             wiring::enter(world, &self.config, hosts, directory.clone());
@@ -95,7 +108,7 @@ impl Builder {
                 world.capture_packets();
             }
             let test = async {
-                value = Some(test(Sim).await?);
+                test().await?;
                 finish_test().await;
                 Ok(())
             };
@@ -118,10 +131,7 @@ impl Builder {
             trace.leak = harness_sim::posix::footprint::describe(|path| directory.owns(path));
             // The simulator has to outlive the state.
             state::leave();
-            let result = match failure {
-                Some(failure) => Err(failure),
-                None => Ok(value.expect("a run without a failure has finished its test")),
-            };
+            let result = failure.map_or(Ok(()), Err);
             Execution { result, digest: Digest::default(), transcript, trace }
         };
         harness_sim::run_then(self.simulator_config(seed, &replay), director, |report| Execution {

@@ -4,9 +4,11 @@ use std::num::NonZero;
 use std::panic::Location;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use harness_sim::chance;
 
 use super::builder::Builder;
+use super::execution::Test;
 use super::seeds::or_panic;
 use super::sim::Sim;
 use crate::model::config::{Config, Detail};
@@ -58,7 +60,7 @@ impl Builder {
     /// message has the minimal schedule, and ends with the command that replays it.
     #[track_caller]
     pub fn search<T: Send>(&self, test: impl AsyncFn(Sim) -> Result<T> + Sync) -> Search {
-        or_panic(self.search_with(true, test))
+        or_panic(self.search_with(true, &|| test(Sim).boxed_local()))
     }
 
     /// Like [`search`](Self::search), for a test that expects a failure.
@@ -71,22 +73,18 @@ impl Builder {
         &self,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Search, Failure> {
-        self.search_with(false, test)
+        self.search_with(false, &|| test(Sim).boxed_local())
     }
 
     /// With `is_loud`, it prints a failure before it shrinks it.
     #[track_caller]
-    fn search_with<T: Send>(
-        &self,
-        is_loud: bool,
-        test: impl AsyncFn(Sim) -> Result<T> + Sync,
-    ) -> Result<Search, Failure> {
+    fn search_with<T: Send>(&self, is_loud: bool, test: Test<'_, T>) -> Result<Search, Failure> {
         let replay = Replay::new();
         let mut search = self.clone();
         if let Some(budget) = number_from_env("ANATOMY_SCHEDULES") {
             search.config.budget = NonZero::get(budget);
         }
-        let run = |order: &Order| search.run_order(order, replay.command(&order.schedule), &test);
+        let run = |order: &Order| search.run_order(order, replay.command(&order.schedule), test);
         // The driver is not generic, so that each test does not compile it again.
         let subject = Subject {
             run: &run,
@@ -153,8 +151,9 @@ impl Builder {
         test: impl AsyncFn(Sim) -> Result + Sync,
     ) -> std::io::Result<driver::command::Searched> {
         self.config.artifacts.clone_from(&options.artifacts);
+        let test = &|| test(Sim).boxed_local();
         let run =
-            &|order: &Order| self.run_order(order, front.replay(&order.schedule.one_line()), &test);
+            &|order: &Order| self.run_order(order, front.replay(&order.schedule.one_line()), test);
         let subject = Subject {
             run,
             warm_up: &|| self.warm_up(),
@@ -165,12 +164,7 @@ impl Builder {
         driver::command::search(&self.config, &subject, options, front)
     }
 
-    fn run_order<T: Send>(
-        &self,
-        order: &Order,
-        replay: String,
-        test: &(impl AsyncFn(Sim) -> Result<T> + Sync),
-    ) -> Trial {
+    fn run_order<T: Send>(&self, order: &Order, replay: String, test: Test<'_, T>) -> Trial {
         let Order { schedule, detail, guidance } = order.clone();
         let seed = schedule.seed.unwrap_or(self.config.seed);
         let mut builder = self.clone();
@@ -184,6 +178,6 @@ impl Builder {
         harness_programs::warm_up();
         let mut builder = self.clone();
         builder.config.detail = Detail::RESULT;
-        builder.execute_traced(self.config.seed, String::new(), &async |_| Ok(()));
+        builder.execute_traced(self.config.seed, String::new(), &|| async { Ok(()) }.boxed_local());
     }
 }

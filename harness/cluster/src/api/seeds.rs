@@ -1,8 +1,10 @@
 //! Runs a test with one seed or many, and builds the command that replays a seed.
 
+use futures_util::FutureExt;
 use harness_sim::chance;
 
 use super::builder::Builder;
+use super::execution::Test;
 use super::sim::Sim;
 use crate::model::error::Result;
 use crate::model::observed::{Tally, never_met};
@@ -34,11 +36,16 @@ impl Builder {
         &self,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Run<T>, Failure> {
+        self.run_once(&|| test(Sim).boxed_local())
+    }
+
+    #[track_caller]
+    fn run_once<T: Send>(&self, test: Test<'_, T>) -> Result<Run<T>, Failure> {
         let mut builder = self.clone();
         let requested = requested_schedule();
         let seed = requested.as_ref().and_then(|it| it.seed).unwrap_or(first_seed(&self.config));
         builder.config.schedule = requested.or(builder.config.schedule);
-        let mut run = builder.execute(seed, replay_command()(seed), &test)?;
+        let mut run = builder.execute(seed, replay_command()(seed), test)?;
         let tally = Tally::from_iter([&run.transcript.observed]);
         let schedule = builder.config.schedule.clone().unwrap_or_default();
         if let Some(message) = tally.no_success_in(&schedule) {
@@ -79,10 +86,19 @@ impl Builder {
         seeds: impl IntoIterator<Item = u64, IntoIter: Send>,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Vec<Run<T>>, Failure> {
-        let (mut seeds, only) = (seeds.into_iter(), number_from_env("ANATOMY_SEED"));
+        self.run_seeds(&mut seeds.into_iter(), &|| test(Sim).boxed_local())
+    }
+
+    #[track_caller]
+    fn run_seeds<T: Send>(
+        &self,
+        seeds: &mut (dyn Iterator<Item = u64> + Send),
+        test: Test<'_, T>,
+    ) -> Result<Vec<Run<T>>, Failure> {
+        let only = number_from_env("ANATOMY_SEED");
         let first = only.or(seeds.next()).expect("a sweep needs at least one seed");
         let replay = replay_command();
-        let execute = |seed| self.execute(seed, replay(seed), &test);
+        let execute = |seed| self.execute(seed, replay(seed), test);
         let seeds = [first].into_iter().chain(seeds.take_while(|_| only.is_none()));
         let results = chance::ignore(|| run_until_failure(seeds, execute, Result::is_err));
         let runs: Vec<_> = results.into_iter().collect::<Result<_, _>>()?;

@@ -98,6 +98,11 @@ where
     F: Future<Output = T>,
     R: Send,
 {
+    prepare_process();
+    run_on_new_thread(config, director, then)
+}
+
+fn prepare_process() {
     tokio_check::run_once();
     panics::install_hook();
     static SEED_LIBRARIES: Once = Once::new();
@@ -108,7 +113,6 @@ where
             drop,
         );
     });
-    run_on_new_thread(config, director, then)
 }
 
 fn run_on_new_thread<T, F: Future<Output = T>, R: Send>(
@@ -116,22 +120,30 @@ fn run_on_new_thread<T, F: Future<Output = T>, R: Send>(
     director: impl FnOnce(World) -> F + Send,
     then: impl FnOnce(Report<T>) -> R + Send,
 ) -> R {
-    let (watchdog, watched) = config.on_stall.clone().map(watchdog::pair).unzip();
-    let run = move || {
-        watchdog::install(watched);
+    let mut returned = None;
+    let run = |config| {
         let mut result = None;
         let ended =
             run_here(config, Box::pin(async { result = Some(director(World::new()).await) }));
-        then(report(ended, result.expect("the director has returned")))
+        returned = Some(then(report(ended, result.expect("the director has returned"))));
     };
+    on_watched_thread(config, Box::new(run));
+    returned.expect("the thread has ended without a panic")
+}
+
+/// Not generic, so that each test does not compile the code for threads again.
+fn on_watched_thread(config: Config, run: Box<dyn FnOnce(Config) + Send + '_>) {
+    let (watchdog, watched) = config.on_stall.clone().map(watchdog::pair).unzip();
     let joined = std::thread::scope(|scope| {
-        let thread = scope.spawn(run);
+        let thread = scope.spawn(|| {
+            watchdog::install(watched);
+            run(config);
+        });
         watchdog.into_iter().for_each(watchdog::Watchdog::watch);
         thread.join()
     });
-    match joined {
-        Ok(result) => result,
-        Err(panic) => resume_unwind(panic),
+    if let Err(panic) = joined {
+        resume_unwind(panic);
     }
 }
 
