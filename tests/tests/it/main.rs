@@ -18,7 +18,6 @@ mod mechanisms;
 mod monzo;
 mod monzo_variants;
 mod public_outages;
-mod report_in_a_browser;
 mod repository;
 mod scenario_api;
 mod scenario_guide;

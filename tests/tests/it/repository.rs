@@ -243,7 +243,7 @@ fn test_of_a_real_database_compiles_neither_etcd_nor_tonic() {
 /// One differing feature recompiles every crate above it.
 #[test]
 fn readme_commands_and_package_tests_share_one_build() {
-    // The libraries gain their adapters in tests, and only the command line is above these crates.
+    // A package that is tested alone does not need all adapters of the libraries.
     const MAY_DIFFER: [&str; 4] = ["anatomy", "anatomy-cluster", "console", "test-features"];
     const TESTED_ALONE: [&str; 12] = [
         "anatomy",
@@ -268,9 +268,8 @@ fn readme_commands_and_package_tests_share_one_build() {
     for (command, packages) in commands {
         for (package, own) in packages {
             let name = package.split(' ').next().unwrap_or_default();
-            let Some(built) = run.get(&package).filter(|_| !MAY_DIFFER.contains(&name)) else {
-                continue;
-            };
+            let may_differ = command != "run" && MAY_DIFFER.contains(&name);
+            let Some(built) = run.get(&package).filter(|_| !may_differ) else { continue };
             // A test's macros can add a variant of a crate that `cargo run` does not build.
             let reused = own.iter().filter(|it| workspace[&package].contains(*it)).count();
             assert!(

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use harness_env::Lock;
-use harness_scenario::outcome::Event;
 use harness_scenario::{Outcome, Scenario};
 
 use crate::short_incident::{execute, request, run, short_incident};
@@ -21,20 +20,7 @@ pub fn shared_run(scenario: Scenario, set: &[&str], seed: u64) -> &'static Outco
 
 /// The run with default settings: the etcd clients lose their quota, and all operator steps run.
 pub fn default_run() -> &'static Outcome {
-    &default_run_with_events().0
-}
-
-/// As [`default_run`], with all events.
-pub fn default_run_with_events() -> &'static (Outcome, Vec<Event>) {
-    static RUN: OnceLock<(Outcome, Vec<Event>)> = OnceLock::new();
-    RUN.get_or_init(|| {
-        let mut request = request(short_incident(), &[], short_incident().seed);
-        let events: Arc<Lock<Vec<Event>>> = Arc::default();
-        let sink = Arc::clone(&events);
-        request.on_event = Some(Arc::new(move |event| sink.lock().push(event.clone())));
-        let outcome = execute(request);
-        (outcome, std::mem::take(&mut *events.lock()))
-    })
+    shared_run(short_incident(), &[], short_incident().seed)
 }
 
 /// The run without a restart of the mesh, compared with [`default_run`].

@@ -4,28 +4,35 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use fantoccini::key::Key;
 use fantoccini::wd::WebDriverCompatibleCommand;
 use fantoccini::{Client, ClientBuilder, Locator};
+use harness_env::Lock;
+use harness_explore::sweep::pool;
 use harness_report::incident_report::{Analyses, Report};
-use harness_scenario::Outcome;
-use harness_scenario::outcome::ComponentState;
 use harness_scenario::outcome::buckets;
 use harness_scenario::outcome::event_kind::{ETCD_LEADER, STANDIN_OFF, STANDIN_ON};
+use harness_scenario::outcome::{ComponentState, Event};
+use harness_scenario::{Outcome, Request, Scenario};
 use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
-use crate::shared_runs::default_run_with_events;
-use crate::short_incident::{self, short_incident};
+/// The allocator of the program `anatomy`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// The times of two steps of the short incident, in seconds from 14:10.
+const MESH_RESTART: f64 = 180.0;
+const DELETION: f64 = 600.0;
 
 /// A report on the short incident, and its run.
 struct Incident {
     page: PathBuf,
-    outcome: &'static Outcome,
+    outcome: Outcome,
 }
 
 fn incident() -> &'static Incident {
@@ -41,19 +48,30 @@ fn report() -> &'static Path {
 /// report's tests.
 fn findings() -> Analyses {
     let snapshot = include_str!(
-        "../../../harness/report/src/incident_report/snapshots/harness_report__incident_report__tests__findings.snap"
+        "../../harness/report/src/incident_report/snapshots/harness_report__incident_report__tests__findings.snap"
     );
     let json = &snapshot[snapshot.find("\n{").expect("JSON behind the header")..];
     serde_json::from_str(json).expect("findings")
 }
 
+fn short_incident() -> Scenario {
+    harness_scenario::find("monzo-2017-short").expect("a built-in scenario")
+}
+
 fn write_report() -> Incident {
-    let (mut scenario, (outcome, events)) = (short_incident(), default_run_with_events());
+    let mut scenario = short_incident();
+    let mut request = Request::new(Arc::new(scenario.clone()), scenario.defaults(), scenario.seed);
+    let events: Arc<Lock<Vec<Event>>> = Arc::default();
+    let sink = Arc::clone(&events);
+    request.on_event = Some(Arc::new(move |event| sink.lock().push(event.clone())));
+    let outcome = pool::execute(harness_world::run, request).expect("the cluster can be built");
+    let events = &events.lock();
     // The page has all its sections only if the scenario has a recorded incident.
     let full = harness_scenario::find("monzo-2017").expect("a built-in scenario");
     (scenario.phases, scenario.references) = (full.phases, full.references);
     let findings = findings();
-    let report = Report { scenario: &scenario, outcome, events, analyses: &findings, build: "" };
+    let report =
+        Report { scenario: &scenario, outcome: &outcome, events, analyses: &findings, build: "" };
     let page = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report.html");
     let html = report.html(None, &[]);
     assert!(html.len() < 2_000_000, "{} bytes", html.len());
@@ -159,7 +177,6 @@ impl WebDriverCompatibleCommand for Console {
 const DETAIL: &str = "return document.getElementById('detail').textContent";
 
 #[tokio::test(flavor = "current_thread")]
-#[ignore = "slow"]
 async fn timeline_marks_can_be_selected_by_mouse_and_keyboard() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;
@@ -245,18 +262,17 @@ fn assert_shown(shown: &Value, outcome: &Outcome, at: f64) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-#[ignore = "slow"]
 async fn replay_shows_the_recorded_state_after_play_and_seek() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;
     client.goto(&format!("file://{}", report().display())).await.expect("the page loads");
-    let outcome = incident().outcome;
+    let outcome = &incident().outcome;
     let main = outcome.acts.last().expect("the run has an act");
     let end = "return Number(document.getElementById('replay-slider').max)";
     let end = browser.ask(end).await.as_f64().expect("a number");
     let deploy = 1.0;
-    let restart = (short_incident::MESH_RESTART + 60) as f64;
-    let deletion = (short_incident::DELETION + 45) as f64;
+    let restart = MESH_RESTART + 60.0;
+    let deletion = DELETION + 45.0;
     for at in [deploy, restart, deletion] {
         let second = end - (main.end - at);
         let seek = format!(
@@ -313,7 +329,6 @@ const OVERLAPS: &str = "
         .map(other => one.text + ' / ' + other.text));";
 
 #[tokio::test(flavor = "current_thread")]
-#[ignore = "slow"]
 async fn report_layout_fits_the_window_in_light_and_dark_mode() {
     let path = report();
     let mut backgrounds = Vec::new();
@@ -381,7 +396,6 @@ async fn report_layout_fits_the_window_in_light_and_dark_mode() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-#[ignore = "slow"]
 async fn report_draws_every_cut_set_interaction_chart_and_policy() {
     let Some(browser) = Browser::start(false).await else { return };
     let client = &browser.client;

@@ -6,8 +6,12 @@
 //! saved state and state machine. Since the messages are equal, one set of links serves both.
 //!
 //! Not compared: the order of messages to different members (the crate iterates a hash map), and
-//! additions of the crate to the protocol (see `raft_rs_adapter/mod.rs`). A member that applies its
+//! additions of the crate to the protocol (see `adapter.rs`). A member that applies its
 //! own removal stops in both implementations.
+
+mod adapter;
+#[path = "../../../mini-etcd/tests/it/raft_support/mod.rs"]
+mod raft_support;
 
 use std::collections::BTreeMap;
 
@@ -17,7 +21,7 @@ use mini_etcd::raft::{Config, MemStorage, Status};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use crate::raft_rs_adapter::CrateMember;
+use crate::adapter::CrateMember;
 use crate::raft_support::action::{action, config};
 use crate::raft_support::cluster::{Cluster, Node};
 use crate::raft_support::member::{Member, blank};
@@ -155,7 +159,6 @@ proptest! {
     })]
 
     #[test]
-    #[ignore = "slow"]
     fn raft_core_equals_the_raft_crate_in_every_step(
         size in prop_oneof![Just(1u64), Just(3), Just(3), Just(5)],
         config in config(),

@@ -1,4 +1,4 @@
-//! Compares `src/generated/` with what the `.proto` files produce.
+//! Compares `proto/src/generated/` with what the `.proto` files produce.
 //!
 //! The generated code is committed, so a normal build compiles no code generator. `protox` replaces
 //! `protoc`, which would have to be installed. If the generated files do not compile, for example after
@@ -10,11 +10,11 @@ use std::{fs, io};
 
 use prost::Message;
 
-const COMMAND: &str = "ANATOMY_UPDATE_PROTO=1 cargo test -p anatomy-proto";
+const COMMAND: &str = "ANATOMY_UPDATE_PROTO=1 cargo test -p extra-tests --features protox";
 
 #[test]
 fn generated_files_match_the_proto_files() {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
     let committed = package.join("src/generated");
     let expected = generate(&package.join("proto")).expect("the .proto files are valid");
     if std::env::var_os("ANATOMY_UPDATE_PROTO").is_some() {
