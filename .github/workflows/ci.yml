@@ -59,13 +59,20 @@ jobs:
     if: startsWith(github.ref, 'refs/tags/v')
     strategy:
       matrix:
-        # The programs need at least the C library of the system that builds them.
-        system: [ubuntu-22.04, ubuntu-22.04-arm]
+        system: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.system }}
+    # The programs need at least the C library of the system that builds them.
+    container: ubuntu:22.04
     timeout-minutes: 60
     steps:
+      - name: Install a C compiler and Rust
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends ca-certificates curl gcc libc6-dev
+          curl --proto =https -fsS -o /tmp/rustup.sh https://sh.rustup.rs
+          sh /tmp/rustup.sh -y --profile minimal --default-toolchain 1.100
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
       - uses: actions/checkout@v5
-      - run: rustup default 1.100
       # The release check `archive` tries it.
       - run: .ci/archive --untested
       - name: Check that the tag names the version of the programs
