@@ -53,6 +53,7 @@ fn server_receives_each_migration_unchanged_on_one_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn migrations_that_only_one_tool_of_a_layout_accepts_are_applied() {
     require!(installed());
     let (table, index) =

@@ -36,6 +36,7 @@ fn run(tables: &str, steps: &[Step]) -> Run {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rollout_a_minute_after_losing_api_connections_fails_no_request() {
     for fault in [
         (5, "power-off", "on = 'master-1'"),

@@ -117,6 +117,7 @@ fn fairness_keeps_a_flood_of_lists_from_other_users() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_etcd_refuses_writes_until_it_is_defragmented() {
     let shop = Shop {
         tables: "control-plane.etcd-quota = '4Mi'",

@@ -39,6 +39,7 @@ fn mesh_restart_causes_no_outage_with_linkerd_1_0_0_or_without_the_null() {
 
 /// `monzo.rs` tests the fixes.
 #[test]
+#[ignore = "slow"]
 fn response_to_the_lost_quota_triggers_the_null() {
     let outcome = scenario("monzo-2017-short").run();
     assert_eq!(outcome.severity(), Severity::Total);

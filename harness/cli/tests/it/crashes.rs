@@ -79,7 +79,8 @@ fn host_of_sim(action: &str, workers: Workers) -> Option<String> {
 
 /// Returns the text of a scenario's `crash` violation.
 fn crash_in(scenario: &str) -> Option<String> {
-    let (status, outcome) = run(&[scenario]);
+    // A machine has its own /tmp, so a path would not work in a checkout below it.
+    let (status, outcome) = run(&[scenario, "--program", &format!("ends={}", PROGRAM.display())]);
     let violations = outcome["violations"].as_array().expect("a list");
     assert_eq!(status, i32::from(!violations.is_empty()), "{violations:?}");
     assert!(violations.iter().all(|violation| violation["oracle"] == "crash"), "{violations:?}");
@@ -87,8 +88,8 @@ fn crash_in(scenario: &str) -> Option<String> {
 }
 
 fn table(name: &str, action: &str, workers: Workers) -> String {
-    let (program, is_allowed) = (PROGRAM.display(), workers == Workers::MayCrash);
-    format!("name = '{name}', command = '{program} {action}', allow-worker-crashes = {is_allowed}")
+    let is_allowed = workers == Workers::MayCrash;
+    format!("name = '{name}', command = 'ends {action}', allow-worker-crashes = {is_allowed}")
 }
 
 fn machines(machine: &str, steps: &[&str]) -> Option<String> {

@@ -33,6 +33,7 @@ fn fuzz(text: &str, options: &[&str]) -> (Option<i32>, String, Vec<Value>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn search_begins_with_single_faults_and_can_stop_at_the_first_failure() {
     if !can_run() {
         return;

@@ -5,6 +5,7 @@ use anatomy_lab::Outcome;
 use serde_json::Value;
 
 use super::program::anatomy;
+use super::small::{Folder, once_for, succeed};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 const RELEASES: [&str; 10] = [
@@ -101,9 +102,11 @@ fn scenario_files_of_earlier_releases_have_the_same_result() {
     for name in
         scenarios().filter(|it| !it.ends_with("machines") || super::real_programs::can_run())
     {
-        let output = anatomy(&["run", &format!("{FOLDER}/{name}.toml"), "--json", "-"]);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(text.starts_with("{\n  \"format\": 1,"), "{output:?}");
+        let text = once_for(vec![read(&format!("{name}.toml"))], || {
+            let output = anatomy(&["run", &format!("{FOLDER}/{name}.toml"), "--json", "-"]);
+            assert!(output.stdout.starts_with(b"{\n  \"format\": 1,"), "{output:?}");
+            String::from_utf8(output.stdout).expect("text")
+        });
         let [new, old] = [&*text, &read(&format!("{name}.json"))]
             .map(|text| Outcome::from_json(text).expect("an outcome"));
         let steps = |outcome: &Outcome| -> Vec<_> {
@@ -119,16 +122,15 @@ fn exported_history_has_the_operations_of_earlier_releases() {
     if !super::real_programs::can_run() {
         return;
     }
-    let folder = super::small::Folder::new("old-history");
+    let folder = Folder::new("old-history");
+    let history = folder.path("history.json");
     for release in &RELEASES[4..] {
-        let file = folder.path(&format!("{release}.json"));
-        let output =
-            anatomy(&["run", &format!("{FOLDER}/{release}/machines.toml"), "--history", &file]);
-        assert!(output.status.success(), "{output:?}");
-        let texts = [
-            std::fs::read_to_string(file).expect("a history"),
-            read(&format!("{release}/history.json")),
-        ];
+        let name = format!("{release}/machines.toml");
+        let exported = once_for(vec!["--history".to_owned(), read(&name)], || {
+            succeed(&["run", &format!("{FOLDER}/{name}"), "--history", &history]);
+            std::fs::read_to_string(&history).expect("a history")
+        });
+        let texts = [exported, read(&format!("{release}/history.json"))];
         let [new, old] = texts.map(|text| {
             let mut operations: Vec<Value> = serde_json::from_str(&text).expect("a list");
             // Like digests, exact times can differ between builds.

@@ -1,6 +1,8 @@
 //! A scenario with one etcd member and a few requests a second.
 
+use std::collections::BTreeMap;
 use std::process::Command;
+use std::sync::Mutex;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -47,6 +49,22 @@ impl Folder {
     pub fn path(&self, name: &str) -> String {
         self.0.path().join(name).to_string_lossy().into_owned()
     }
+}
+
+/// Returns the earlier result for an equal input. Most releases have stored equal files, and runs are deterministic.
+pub fn once_for(input: Vec<String>, run: impl FnOnce() -> String) -> String {
+    static RESULTS: Mutex<BTreeMap<Vec<String>, String>> = Mutex::new(BTreeMap::new());
+    let results = || RESULTS.lock().expect("no panic");
+    let earlier = results().get(&input).cloned();
+    let result = earlier.unwrap_or_else(run);
+    results().insert(input, result.clone());
+    result
+}
+
+/// Returns the standard output of [`succeed`]. Files with equal texts count as equal arguments.
+pub fn succeed_once(arguments: &[&str]) -> String {
+    let text = |word: &&str| std::fs::read_to_string(word).unwrap_or_else(|_| word.to_string());
+    once_for(arguments.iter().map(text).collect(), || succeed(arguments).0)
 }
 
 /// Runs the program successfully. Returns its standard output and standard error.

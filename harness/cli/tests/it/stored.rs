@@ -12,7 +12,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::program::assert_rejected;
-use super::small::{Folder, parse, succeed};
+use super::small::{Folder, parse, succeed, succeed_once};
 use harness_explore::response::policy;
 use harness_explore::sweep::{self, SweepLine};
 use harness_explore::workers::Question;
@@ -149,7 +149,7 @@ fn stored_recipe_has_the_same_changes_and_steps() {
         assert!(texts.len() == 4 && old.settings.recipe_texts().eq(&texts), "{texts:?}");
         let mut run = vec!["run", &file, "--seed", "1", "--json", "-"];
         run.extend(texts.iter().flat_map(|text| ["--then", text]));
-        let new = Outcome::from_json(&succeed(&run).0).expect("an outcome");
+        let new = Outcome::from_json(&succeed_once(&run)).expect("an outcome");
         let steps = |outcome: &Outcome| -> Vec<_> {
             outcome.steps.iter().map(|step| (step.action.clone(), step.due, step.taken)).collect()
         };
@@ -194,9 +194,10 @@ fn cache_with_the_results_of_an_earlier_release_is_still_used() {
 #[test]
 #[ignore = "slow"]
 fn stored_odds_are_replaced_by_a_new_result() {
+    // All releases share the runs in this cache.
+    let folder = Folder::new("old-odds");
     for release in &RELEASES[2..] {
-        let (folder, old) =
-            (Folder::new("old-odds"), read(stored(&format!("{release}/odds.json"))));
+        let old = read(stored(&format!("{release}/odds.json")));
         std::fs::write(folder.path("odds.json"), &old).expect("a file");
         let (file, cache) = (stored(&format!("../releases/{release}/etcd.toml")), folder.path(""));
         succeed(&[
@@ -217,8 +218,9 @@ fn stored_odds_are_replaced_by_a_new_result() {
 #[test]
 fn stored_interactions_are_replaced_by_a_new_result() {
     let options = "--only power-loss:etcd-1,pause:etcd-2 --gap 5s --window 30s --confirm 1 --top 1 --budget 2";
+    // All releases share the runs in this cache.
+    let folder = Folder::new("old-interactions");
     for release in &RELEASES[5..] {
-        let folder = Folder::new("old-interactions");
         let old = read(stored(release).join("interactions.json"));
         let result = folder.path("interactions/healthy/result.json");
         std::fs::create_dir_all(folder.path("interactions/healthy")).expect("a folder");
@@ -240,7 +242,7 @@ fn saved_pair_is_still_harmful_only_with_both_faults() {
     for release in &RELEASES[5..] {
         let file = stored(release).join("pair.toml").to_string_lossy().into_owned();
         let [both, second, first] = ["first=on", "first=off", "second=off"].map(|setting| {
-            let (json, _) = succeed(&["run", &file, "--set", setting, "--json", "-"]);
+            let json = succeed_once(&["run", &file, "--set", setting, "--json", "-"]);
             Outcome::from_json(&json).expect("an outcome").severity
         });
         assert!(both > first.max(second), "{both:?}, {first:?}, {second:?}");
@@ -259,7 +261,7 @@ fn stored_regression_has_a_scenario_that_still_shows_it() {
         let file = stored(release).join("worse.toml").to_string_lossy().into_owned();
         let mut run = vec!["run", &file, "--json", "-"];
         run.extend(words[3..].iter().map(String::as_str));
-        let outcome = Outcome::from_json(&succeed(&run).0).expect("an outcome");
+        let outcome = Outcome::from_json(&succeed_once(&run)).expect("an outcome");
         assert!(outcome.severity > Severity::Ok, "{release}");
     }
 }

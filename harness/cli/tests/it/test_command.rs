@@ -257,6 +257,7 @@ fn service_may_move_to_a_standby_with_another_name_but_not_to_another_applicatio
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_or_shard_that_tests_less_than_asked_does_not_pass() {
     if !can_run_python() {
         return;

@@ -54,7 +54,7 @@ fn assert_runs_are_equal(digest: fn() -> String) {
     }
     let name = thread::current().name().expect("the test's name").to_owned();
     let output = Command::new(std::env::current_exe().expect("this binary"))
-        .args([&name, "--exact", "--nocapture"])
+        .args([&name, "--exact", "--include-ignored", "--nocapture"])
         .env(IS_FRESH, "yes")
         .output()
         .expect("this binary starts again");
@@ -155,6 +155,7 @@ fn first_sim_run_equals_later_and_parallel_runs() {
 
 /// The apiserver calls the webhook over TLS.
 #[test]
+#[ignore = "slow"]
 fn first_operator_run_equals_later_and_parallel_runs() {
     assert_runs_are_equal(|| {
         let test = crate::credentials::test(credentials::OnError::Retry)

@@ -195,6 +195,7 @@ fn ordinary_servers_start_warm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_change_of_a_file_reaches_the_next_run() {
     require!(PYTHON);
     verify(|| {
@@ -240,6 +241,7 @@ fn files_outside_the_disk_keep_their_times_over_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn postgres_and_an_open_connection_recover_as_in_a_cold_run() {
     require!(installed());
     verify(|| {

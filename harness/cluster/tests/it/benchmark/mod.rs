@@ -92,7 +92,7 @@ macro_rules! programs {
 
         #[test]
         fn schedules_of_earlier_releases_show_their_bugs() {
-            for line in STORED.iter().flat_map(|file| file.lines()) {
+            for line in BTreeSet::from_iter(STORED.iter().flat_map(|file| file.lines())) {
                 match line.split_once(": ").expect("a name and a schedule") {
                     $((stringify!($program), schedule) => replay(schedule, &$builder, $file::$program),)*
                     (name, _) => panic!("there is no program {name}"),

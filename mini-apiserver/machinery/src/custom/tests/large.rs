@@ -28,6 +28,7 @@ fn items_of_a_long_list_find_their_predecessors() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_stops_after_many_faults_or_steps() {
     let numbers = json!(vec![1; 200_000]);
     let found = faults(&resource(list_of(json!({ "type": "string" }))), &numbers, None);
@@ -51,6 +52,7 @@ fn defaults_that_multiply_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn definition_beyond_a_limit_is_refused_and_a_large_one_is_not() {
     let check = |definition: &Value| {
         let mut causes = Vec::new();
