@@ -243,8 +243,8 @@ fn test_of_a_real_database_compiles_neither_etcd_nor_tonic() {
 /// One differing feature recompiles every crate above it.
 #[test]
 fn readme_commands_and_package_tests_share_one_build() {
-    // A package that is tested alone does not need all adapters of the libraries.
-    const MAY_DIFFER: [&str; 4] = ["anatomy", "anatomy-cluster", "console", "test-features"];
+    // A package that is tested alone does not need all adapters of the libraries, nor what only those use.
+    const MAY_DIFFER: [&str; 3] = ["anatomy", "anatomy-cluster", "console"];
     const TESTED_ALONE: [&str; 12] = [
         "anatomy",
         "anatomy-cluster",
@@ -261,6 +261,8 @@ fn readme_commands_and_package_tests_share_one_build() {
     ];
     let workspace = features("--workspace");
     let run = features("--edges no-dev");
+    let programs =
+        features("--edges no-dev -p anatomy-lab -p mini-apiserver -p mini-etcd -p mini-mesh");
     let mut commands = BTreeMap::from([("run".to_owned(), run.clone())]);
     for package in TESTED_ALONE {
         commands.insert(format!("test -p {package}"), features(&format!("--package {package}")));
@@ -268,7 +270,8 @@ fn readme_commands_and_package_tests_share_one_build() {
     for (command, packages) in commands {
         for (package, own) in packages {
             let name = package.split(' ').next().unwrap_or_default();
-            let may_differ = command != "run" && MAY_DIFFER.contains(&name);
+            let is_adapter = MAY_DIFFER.contains(&name) || !programs.contains_key(&package);
+            let may_differ = command != "run" && is_adapter;
             let Some(built) = run.get(&package).filter(|_| !may_differ) else { continue };
             // A test's macros can add a variant of a crate that `cargo run` does not build.
             let reused = own.iter().filter(|it| workspace[&package].contains(*it)).count();

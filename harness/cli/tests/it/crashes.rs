@@ -78,13 +78,17 @@ fn host_of_sim(action: &str, workers: Workers) -> Option<String> {
 }
 
 /// Returns the text of a scenario's `crash` violation.
-fn crash_in(scenario: &str) -> Option<String> {
-    // A machine has its own /tmp, so a path would not work in a checkout below it.
-    let (status, outcome) = run(&[scenario, "--program", &format!("ends={}", PROGRAM.display())]);
+fn crash_in(scenario: &str, options: &[&str]) -> Option<String> {
+    let (status, outcome) = run(&[&[scenario], options].concat());
     let violations = outcome["violations"].as_array().expect("a list");
     assert_eq!(status, i32::from(!violations.is_empty()), "{violations:?}");
     assert!(violations.iter().all(|violation| violation["oracle"] == "crash"), "{violations:?}");
     violations.first().map(|violation| violation["text"].to_string())
+}
+
+/// A machine has its own /tmp, so the program's path would not work in a checkout below it.
+fn program_option() -> String {
+    format!("--program=ends={}", PROGRAM.display())
 }
 
 fn table(name: &str, action: &str, workers: Workers) -> String {
@@ -92,20 +96,21 @@ fn table(name: &str, action: &str, workers: Workers) -> String {
     format!("name = '{name}', command = 'ends {action}', allow-worker-crashes = {is_allowed}")
 }
 
-fn machines(machine: &str, steps: &[&str]) -> Option<String> {
+fn machines(machine: &str, steps: &[&str], options: &[&str]) -> Option<String> {
     let text = format!(
         "world = 'machines'\nmachine = [{{ {machine} }}]\ncheck = [{{ name = 'c', command = 'true' }}]"
     );
-    crash_in(&file(&Folder::new("crashes"), &text, steps))
+    crash_in(&file(&Folder::new("crashes"), &text, steps), options)
 }
 
 fn machine_of_a_scenario(action: &str, workers: Workers) -> Option<String> {
-    machines(&table("app", action, workers).replace("command = '", "command = 'exec "), &[])
+    let machine = table("app", action, workers).replace("command = '", "command = 'exec ");
+    machines(&machine, &[], &[&program_option()])
 }
 
 fn pod_of_a_scenario(action: &str, workers: Workers) -> Option<String> {
     let image = format!("image = [{{ {} }}]", table("cart", action, workers));
-    crash_in(&Shop::with("crashes", &image).file)
+    crash_in(&Shop::with("crashes", &image).file, &[&program_option()])
 }
 
 /// Returns the failure of `anatomy test`.
@@ -178,16 +183,16 @@ fn crash_that_a_scenario_provokes_is_excused() {
     };
     let waits = server(r"echo \$\$ > pid; exec sleep 99");
     let shot = "at = '+1s', action = 'command', on = 'app', command = 'kill -SEGV $(cat pid)'";
-    assert_eq!(machines(&waits, &[shot]), None);
+    assert_eq!(machines(&waits, &[shot], &[]), None);
 
     let writes = server(r"sleep 1; echo a >> log && sync log || kill -BUS \$\$");
     let broken = "at = '+1s', action = 'disk-error', on = 'app', duration = '3s'";
-    assert_eq!(machines(&writes, &[broken]), None);
+    assert_eq!(machines(&writes, &[broken], &[]), None);
 
     // A command that does not send the signal itself has only met a bug.
     let obeys = server(r"sleep 1; ! rm order 2>/dev/null || kill -SEGV \$\$");
     let order = "at = '+1s', action = 'command', on = 'app', command = 'touch order'";
-    assert!(machines(&obeys, &[order]).is_some_and(|text| text.contains("a subprocess of")));
+    assert!(machines(&obeys, &[order], &[]).is_some_and(|text| text.contains("a subprocess of")));
 }
 
 #[test]
@@ -200,7 +205,7 @@ fn crash_in_a_client_or_a_check_is_a_violation() {
         let text = format!(
             "world = 'machines'\nmachine = [{{ name = 'm' }}]\n{table} = [{{ {name} {command} }}]"
         );
-        let crash = crash_in(&file(&Folder::new("crashes"), &text, &[]));
+        let crash = crash_in(&file(&Folder::new("crashes"), &text, &[]), &[]);
         assert!(crash.is_some_and(|text| text.contains("SIGSEGV")), "{table}");
     }
 }
