@@ -1,9 +1,11 @@
 //! What goes wrong in a real program fails the test, even if its exit status does not show it.
 
+use std::time::Duration;
+
 use anatomy_cluster::{Chaos, Postgres, Program, sim};
 use tokio::time::sleep;
 
-use crate::{assert_contains, postgres, secs, shell, shell_on};
+use crate::{assert_contains, postgres, rerun, secs, shell, shell_on};
 
 fn failure(program: &Program, restarts: bool) -> Option<String> {
     let result = sim().try_run(async |sim| {
@@ -214,11 +216,35 @@ fn kill_loses_no_line() {
 #[ignore = "slow"]
 fn passing_calls_to_the_simulator_does_not_count_as_being_busy() {
     require!();
-    sim().cpu_limit(secs(1)).run(async |sim| {
-        shell_on(sim, "app", "dd if=/dev/zero of=f bs=64 count=200000").await?;
-        assert_eq!(sim.dir("app").join("f").metadata()?.len(), 12_800_000);
-        Ok(())
-    });
+    // In a process of its own, the children of other tests do not count.
+    if std::env::var_os("CHILD").is_none() {
+        let output = rerun(std::thread::current().name().unwrap(), "").output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        return assert_contains(String::from_utf8_lossy(&output.stdout), "1 passed");
+    }
+    let copy_within = |limit| {
+        sim().cpu_limit(limit).run(async |sim| {
+            shell_on(sim, "app", "dd if=/dev/zero of=f bs=64 count=100000").await?;
+            assert_eq!(sim.dir("app").join("f").metadata()?.len(), 6_400_000);
+            Ok(())
+        })
+    };
+    // The limit is relative, because the cost of a traced call depends on the machine.
+    copy_within(secs(3600));
+    copy_within(cpu_time_of_children() / 2);
+}
+
+#[expect(unsafe_code, reason = "the standard library lacks this call")]
+fn cpu_time_of_children() -> Duration {
+    // SAFETY: all zeros are a valid `rusage`, and the call writes only to it.
+    let usage = unsafe {
+        let mut usage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_CHILDREN, &raw mut usage);
+        usage
+    };
+    let micros =
+        [usage.ru_utime, usage.ru_stime].map(|time| time.tv_sec * 1_000_000 + time.tv_usec);
+    Duration::from_micros(micros.iter().sum::<i64>().cast_unsigned())
 }
 
 #[test]

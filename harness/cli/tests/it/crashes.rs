@@ -86,14 +86,9 @@ fn crash_in(scenario: &str, options: &[&str]) -> Option<String> {
     violations.first().map(|violation| violation["text"].to_string())
 }
 
-/// A machine has its own /tmp, so the program's path would not work in a checkout below it.
-fn program_option() -> String {
-    format!("--program=ends={}", PROGRAM.display())
-}
-
-fn table(name: &str, action: &str, workers: Workers) -> String {
+fn table(name: &str, program: &str, action: &str, workers: Workers) -> String {
     let is_allowed = workers == Workers::MayCrash;
-    format!("name = '{name}', command = 'ends {action}', allow-worker-crashes = {is_allowed}")
+    format!("name = '{name}', command = '{program} {action}', allow-worker-crashes = {is_allowed}")
 }
 
 fn machines(machine: &str, steps: &[&str], options: &[&str]) -> Option<String> {
@@ -104,13 +99,15 @@ fn machines(machine: &str, steps: &[&str], options: &[&str]) -> Option<String> {
 }
 
 fn machine_of_a_scenario(action: &str, workers: Workers) -> Option<String> {
-    let machine = table("app", action, workers).replace("command = '", "command = 'exec ");
-    machines(&machine, &[], &[&program_option()])
+    // A machine has its own /tmp, so the program's path would not work in a checkout below it.
+    let program = format!("--program=ends={}", PROGRAM.display());
+    machines(&table("app", "exec ends", action, workers), &[], &[&program])
 }
 
 fn pod_of_a_scenario(action: &str, workers: Workers) -> Option<String> {
-    let image = format!("image = [{{ {} }}]", table("cart", action, workers));
-    crash_in(&Shop::with("crashes", &image).file, &[&program_option()])
+    let image =
+        format!("image = [{{ {} }}]", table("cart", &PROGRAM.to_string_lossy(), action, workers));
+    crash_in(&Shop::with("crashes", &image).file, &[])
 }
 
 /// Returns the failure of `anatomy test`.
