@@ -4,7 +4,7 @@
 //! talk to the simulated programs. Repeated fields are `Vec`, bytes are [`bytes::Bytes`], and maps are
 //! `BTreeMap`, because their order has to be the same in every run.
 //!
-//! `generated/` is produced from `proto/*.proto` by `tests/generated.rs`.
+//! `generated/` is produced from `proto/*.proto` by `tests/extra/protox.rs`.
 #![allow(missing_docs, reason = "the .proto files document the fields")]
 
 /// All formats as a `FileDescriptorSet`, for server reflection.
