@@ -65,13 +65,14 @@ jobs:
     container: ubuntu:22.04
     timeout-minutes: 60
     steps:
-      - name: Install a C compiler and Rust
+      - name: Install a C compiler and curl
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends ca-certificates curl gcc libc6-dev
-          curl --proto =https -fsS -o /tmp/rustup.sh https://sh.rustup.rs
-          sh /tmp/rustup.sh -y --profile minimal --default-toolchain 1.100
-          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+      # Ubuntu 22.04 has no package for rustup. This action installs it, with curl.
+      - uses: dtolnay/rust-toolchain@v1
+        with:
+          toolchain: "1.100"
       - uses: actions/checkout@v5
       # The release check `archive` tries it.
       - run: .ci/archive --untested
