@@ -63,12 +63,6 @@ fn search(program: &Program, kinds: &[Chaos]) -> std::result::Result<Search, Fai
     sim().budget(60).try_search(async |sim| replace_value(sim, program.clone(), kinds).await)
 }
 
-/// A shorter search, for tests that show with a faulty program that it is long enough.
-fn search_power_losses(program: &Program) -> std::result::Result<Search, Failure> {
-    let test = async |sim| replace_value(sim, program.clone(), &[Chaos::PowerLoss]).await;
-    sim().budget(20).try_search(test)
-}
-
 #[track_caller]
 fn assert_found(program: Program, kind: Chaos, symptom: &str, pin: &str) {
     let failure = search(&program, &[kind]).unwrap_err();
@@ -176,8 +170,8 @@ fn file_without_a_name_is_damaged_once_it_has_one() {
         });
     });
     for program in [program.clone(), program.current_dir("/usr/share")] {
-        assert_contains(search_power_losses(&program).unwrap_err().message, "damaged");
-        search_power_losses(&program.env("SYNC", "1")).unwrap();
+        assert_contains(search(&program, &[Chaos::PowerLoss]).unwrap_err().message, "damaged");
+        search(&program.env("SYNC", "1"), &[Chaos::PowerLoss]).unwrap();
     }
 }
 
@@ -234,10 +228,10 @@ fn exchange_of_names_works_and_needs_a_sync() {
         });
     });
     for program in [program.clone(), program.current_dir("/usr/share")] {
-        let failure = search_power_losses(&program).unwrap_err();
+        let failure = search(&program, &[Chaos::PowerLoss]).unwrap_err();
         assert_contains(&failure.message, "the value is lost");
         assert_contains(failure, "the exchange of");
-        search_power_losses(&program.env("SYNC", "1")).unwrap();
+        search(&program.env("SYNC", "1"), &[Chaos::PowerLoss]).unwrap();
     }
 }
 
@@ -318,10 +312,11 @@ fn power_loss_reaches_any_working_directory() {
     let temporary = tempfile::tempdir().unwrap();
     for directory in [env!("CARGO_MANIFEST_DIR"), "/usr/share", "/"] {
         let broken = Program::function(rename_before_sync).current_dir(directory);
-        let failure = search_power_losses(&broken).unwrap_err();
+        let failure = search(&broken, &[Chaos::PowerLoss]).unwrap_err();
         assert_contains(&failure.message, "damaged");
         assert_contains(failure.schedule(), "sync of state");
-        search_power_losses(&Program::function(atomic_rename).current_dir(directory)).unwrap();
+        search(&Program::function(atomic_rename).current_dir(directory), &[Chaos::PowerLoss])
+            .unwrap();
     }
     sim().run(async |sim| {
         let script =
