@@ -105,6 +105,11 @@ fn fits_name(letter: char) -> bool {
     letter.is_alphanumeric() || "_:./-*()".contains(letter)
 }
 
+/// Returns words of which the symbol of each function that [`synchronizes`] has one.
+pub(super) fn marks_of_primitives() -> [&'static str; PRIMITIVES.len()] {
+    PRIMITIVES.map(|name| name.trim_suffix("::").rsplit("::").next().unwrap_or_default())
+}
+
 /// Returns the word for a call of this function, if that is a point.
 pub(super) fn synchronizes(name: &str) -> Option<&'static str> {
     if GO_CHANNELS.contains(&name) {

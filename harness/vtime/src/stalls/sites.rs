@@ -2,6 +2,7 @@
 //!
 //! A breakpoint at the call, and not in the lock function, tells its callers apart, and costs nothing in the others.
 
+use std::cell::{LazyCell, OnceCell};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs::File;
@@ -157,18 +158,37 @@ impl Site {
     }
 }
 
-struct Function {
+/// A large program in C++ has so many functions that decoding all their symbols would take minutes.
+struct Function<'a> {
+    symbol: &'a str,
     /// Without one, each site is named by its address.
-    name: Option<String>,
+    name: OnceCell<Option<String>>,
     size: u64,
 }
 
-impl Function {
-    fn of<'a>(symbol: &impl ObjectSymbol<'a>) -> Self {
+type Functions<'a> = BTreeMap<u64, Function<'a>>;
+
+impl<'a> Function<'a> {
+    fn of(symbol: &impl ObjectSymbol<'a>) -> Self {
         Function {
-            name: Some(names::plain(symbol.name().unwrap_or_default())),
+            symbol: symbol.name().unwrap_or_default(),
+            name: OnceCell::new(),
             size: symbol.size(),
         }
+    }
+
+    fn named(name: Option<String>, size: u64) -> Self {
+        Function { symbol: "", name: name.into(), size }
+    }
+
+    fn name(&self) -> Option<&str> {
+        self.name.get_or_init(|| Some(names::plain(self.symbol))).as_deref()
+    }
+
+    /// Decodes only a symbol that has one of these words.
+    fn name_with(&self, words: &[memmem::Finder<'_>]) -> Option<&str> {
+        let has = |word: &memmem::Finder<'_>| word.find(self.symbol.as_bytes()).is_some();
+        (self.name.get().is_some() || words.iter().any(has)).then(|| self.name())?
     }
 }
 
@@ -182,11 +202,13 @@ fn scan(file: &[u8]) -> Option<String> {
     }
     let targets = targets(&elf, &functions);
     let mut table = String::new();
-    for (&address, Function { name, size }) in &functions {
-        let author = name.as_ref().map_or(Some(Author::Library), |name| language.author(name));
-        let author = author.map(|it| if is_stripped { it.max(Author::Library) } else { it });
-        let code = text.data_range(address, *size).ok().flatten();
-        let Some((author, code)) = author.zip(code) else { continue };
+    for (&address, function) in &functions {
+        let author = LazyCell::new(|| {
+            let author =
+                function.name().map_or(Some(Author::Library), |name| language.author(name));
+            author.map(|it| if is_stripped { it.max(Author::Library) } else { it })
+        });
+        let Ok(Some(code)) = text.data_range(address, function.size) else { continue };
         // An unoptimised build loads a function's address some instructions before it calls it.
         let mut loaded = None;
         for instruction in Decoder::with_ip(64, code, address, DecoderOptions::NONE) {
@@ -207,11 +229,14 @@ fn scan(file: &[u8]) -> Option<String> {
                 }
                 _ => atomic(&instruction),
             };
-            // A lock function would otherwise be a point again for each of its layers.
-            let is_inner =
-                |it: &(_, Operand)| it.1 == Operand::Argument && author == Author::Runtime;
-            if let Some((word, operand)) = found.filter(|it| !is_inner(it)) {
-                let function = name.clone().unwrap_or_else(|| format!("{:#x}", instruction.ip()));
+            if let Some((word, operand)) = found
+                && let Some(author) = *author
+                // A lock function would otherwise be a point again for each of its layers.
+                && !(operand == Operand::Argument && author == Author::Runtime)
+            {
+                let function = function
+                    .name()
+                    .map_or_else(|| format!("{:#x}", instruction.ip()), str::to_owned);
                 let byte = code[(instruction.ip() - address) as usize];
                 let site = Site { point: format!("{word} in {function}"), author, byte, operand };
                 site.write(instruction.ip().wrapping_sub(elf.entry()), &mut table);
@@ -222,35 +247,30 @@ fn scan(file: &[u8]) -> Option<String> {
 }
 
 /// Returns the functions by their addresses.
-fn functions(
-    elf: &ElfFile64<'_, object::LittleEndian>,
+fn functions<'a>(
+    elf: &ElfFile64<'a, object::LittleEndian>,
     file: &[u8],
-) -> (Language, BTreeMap<u64, Function>) {
+) -> (Language, Functions<'a>) {
     if let Some(all) = crate::go::located(file) {
         let information = elf.section_by_name(".go.buildinfo").and_then(|it| it.data().ok());
         let module = information
             .and_then(|it| it[memmem::find(it, b"\nmod\t")?..].split(|byte| *byte == b'\t').nth(1));
         let functions = all.array_windows().map(|[(address, name), (next, _)]| {
-            (
-                *address,
-                Function { name: Some(names::plain_go(name)), size: next.saturating_sub(*address) },
-            )
+            (*address, Function::named(Some(names::plain_go(name)), next.saturating_sub(*address)))
         });
         let module = String::from_utf8_lossy(module.unwrap_or_default());
         return (Language::Go(module.into_owned()), functions.collect());
     }
     let symbols = elf.symbols().filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
     let functions = BTreeMap::from_iter(symbols.map(|it| (it.address(), Function::of(&it))));
-    let crates = functions.values().filter_map(|it| it.name.as_ref()?.strip_suffix("::main"));
+    let main = [memmem::Finder::new("4main")];
+    let crates = functions.values().filter_map(|it| it.name_with(&main)?.strip_suffix("::main"));
     let own = crates.into_iter().find(|name| !name.contains(':'));
     (own.map_or(Language::C, |name| Language::Rust(name.to_owned())), functions)
 }
 
 /// Returns the functions that a file without symbols exports, and the rest of its `code` as functions without names.
-fn exported(
-    elf: &ElfFile64<'_, object::LittleEndian>,
-    code: Range<u64>,
-) -> BTreeMap<u64, Function> {
+fn exported<'a>(elf: &ElfFile64<'a, object::LittleEndian>, code: Range<u64>) -> Functions<'a> {
     let symbols = elf
         .dynamic_symbols()
         .filter(|it| it.kind() == SymbolKind::Text && code.contains(&it.address()));
@@ -260,7 +280,7 @@ fn exported(
     for (end, next) in
         [code.start].into_iter().chain(ends).zip(starts).filter(|(end, next)| end < next)
     {
-        functions.insert(end, Function { name: None, size: next - end });
+        functions.insert(end, Function::named(None, next - end));
     }
     functions
 }
@@ -269,10 +289,11 @@ fn exported(
 /// its entry in the PLT.
 fn targets(
     elf: &ElfFile64<'_, object::LittleEndian>,
-    functions: &BTreeMap<u64, Function>,
+    functions: &Functions<'_>,
 ) -> BTreeMap<u64, &'static str> {
-    let word = |(address, it): (&u64, &Function)| {
-        Some((*address, names::synchronizes(it.name.as_ref()?)?))
+    let marks = &names::marks_of_primitives().map(memmem::Finder::new);
+    let word = |(address, it): (&u64, &Function<'_>)| {
+        Some((*address, names::synchronizes(it.name_with(marks)?)?))
     };
     let mut targets = BTreeMap::from_iter(functions.iter().filter_map(word));
     let imported = |index| {
@@ -342,7 +363,7 @@ mod tests {
         let elf = ElfFile64::parse(&file[..]).unwrap();
         let (language, functions) = functions(&elf, &file);
         let name = "harness_vtime::stalls::sites::tests::counts_twice";
-        assert!(functions.values().any(|it| it.name.as_deref() == Some(name)));
+        assert!(functions.values().any(|it| it.name() == Some(name)));
         assert!(matches!(language, Language::Rust(own) if own == "harness_vtime"));
 
         let table = scan(&file).unwrap();
