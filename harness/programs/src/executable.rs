@@ -166,11 +166,16 @@ impl<'a> Executable<'a> {
     }
 
     fn fitting_root(&self, machine: &Machine, hosts: &str) -> io::Result<Root> {
-        let root = machine.root(&base(&[])?, hosts)?;
+        let showing = |extra| {
+            let mut base = base(extra)?;
+            base.copy_loose_files(&self.directory);
+            machine.root(&base, hosts)
+        };
+        let root = showing(&[])?;
         if self.is_in(&root) {
             return Ok(root);
         }
-        let root = machine.root(&base(&self.needed)?, hosts)?;
+        let root = showing(&self.needed)?;
         match self.needed.iter().find(|path| root.find(path).is_none()) {
             Some(path) => Err(io::Error::other(format!(
                 "{} is hidden, because a program has its own /data, /dev and /run; move it elsewhere",

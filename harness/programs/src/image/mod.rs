@@ -130,7 +130,9 @@ impl Image {
             .flat_map(|it| it.canonicalize().ok().map(|real| [it, real]))
             .flatten()
             .collect();
-        let base = Base::of_machine(&needed).map_err(|error| format!("cannot read /: {error}"))?;
+        let mut base =
+            Base::of_machine(&needed).map_err(|error| format!("cannot read /: {error}"))?;
+        base.copy_loose_files(&directory);
         Ok(Image {
             is_machine: true,
             entry_point: [program.into()].into_iter().chain(command[1..].iter().cloned()).collect(),

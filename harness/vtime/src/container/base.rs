@@ -20,6 +20,8 @@ pub(crate) const OWN: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 const EMPTY: [&str; 6] = ["/boot", "/lost+found", "/media", "/mnt", "/snap", "/tmp"];
 /// A folder with more entries is not built anew, because each costs a mount at every start. It is read-only.
 const ENTRIES_MAX: usize = 500;
+/// A larger file beside a mount is not copied at every start. It is read-only.
+const COPY_MAX: u64 = 64 << 20;
 /// The levels below a folder of the root in which closed folders are found. Reading all would take minutes.
 const LEVELS: usize = 2;
 const OTHER_LEVELS: [(&str, usize); 2] = [("/home", 1), ("/var", 4)];
@@ -47,6 +49,8 @@ pub(crate) enum Part {
     },
     /// A file or a folder of the machine that cannot be written.
     Fixed(PathBuf),
+    /// A private copy of a file of the machine.
+    Copied(PathBuf),
     /// An empty folder on top of one that no container can enter.
     Closed,
     /// A file with this text.
@@ -87,6 +91,23 @@ impl Base {
         }
         base.use_utc();
         Ok(base)
+    }
+
+    /// Lets a program change the files in its working directory, even if a mount lies below that, as a volume for
+    /// `node_modules` does in a development container.
+    pub fn copy_loose_files(&mut self, directory: &Path) {
+        let can_be_copied = |file: &Path| {
+            let found = fs::File::open(file).and_then(|file| file.metadata());
+            found.is_ok_and(|it| it.is_file() && it.len() <= COPY_MAX)
+        };
+        for (path, part) in self.parts.iter_mut().filter(|_| directory.parent().is_some()) {
+            if let Part::Fixed(source) = part
+                && path.starts_with(directory)
+                && can_be_copied(source)
+            {
+                *part = Part::Copied(source.clone());
+            }
+        }
     }
 
     /// Replaces the machine's time zone. Without a zone database the link dangles, which also means UTC.
@@ -223,6 +244,10 @@ fn folder_with_a_mount_below_it_is_built_from_its_entries() {
         base.parts.iter().map(describe).collect::<Vec<_>>(),
         ["/ Folder", "/a Layer", "/b c Folder", "/b c/file Fixed", "/b c/mounted Layer"]
     );
+    for (directory, expected) in [("/", "Fixed"), ("/a", "Fixed"), ("/b c", "Copied")] {
+        base.copy_loose_files(Path::new(directory));
+        assert_eq!(describe(&base.parts[3]), format!("/b c/file {expected}"));
+    }
 }
 
 #[test]

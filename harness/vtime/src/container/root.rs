@@ -106,6 +106,7 @@ impl Root {
             Part::Text(text) => {
                 return files::write(&self.own_place(path)?, text.as_bytes(), 0o644);
             }
+            Part::Copied(source) => return files::copy(source, &self.own_place(path)?),
             Part::Closed => {
                 let empty = self.name.join(self.layers.len().to_string());
                 self.store.create_folder(&empty, FOLDER_MODE)?;
