@@ -30,7 +30,7 @@ mod pipes;
 mod spec;
 mod supervisor;
 
-pub use cache::{Content, scan_once, set_cache_directory};
+pub use cache::{Content, create_private, note_activity_in, scan_once, set_cache_directory};
 pub use crashes::{Cause, Crash, Panic};
 pub use ending::Ending;
 pub use exec::Container;

@@ -53,7 +53,7 @@ pub fn save(
 ) -> io::Result<()> {
     let (digest, seed, key) = (outcome.digest.clone(), outcome.seed, key.clone());
     let path = folder.join(format!("{digest}.trail"));
-    std::fs::create_dir_all(folder)?;
+    harness_programs::create_private(folder)?;
     let header = Header { format: DIGEST_TRACE.latest(), digest, seed, key, executables };
     TraceFile { header, trace: outcome.digest_trace.clone() }.write(&path)?;
     let mut traces = traces(folder)?;

@@ -49,7 +49,12 @@ pub fn main() -> ExitCode {
     {
         harness_report::terminal::set_width(size.ws_col.into());
     }
-    harness_programs::set_cache_directory(digest_store::folder().join("cache"));
+    let state = digest_store::folder();
+    if state.exists() {
+        // Earlier releases have left it open to other users. If it cannot be changed, it is not ours.
+        _ = harness_programs::create_private(&state);
+    }
+    harness_programs::set_cache_directory(state.join("cache"));
     let arguments: Vec<_> = std::env::args_os().collect();
     let words: Vec<String> = arguments.iter().map(|it| it.to_string_lossy().into()).collect();
     let status =

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,7 +20,7 @@ use harness_sim::program_driver::outside;
 use harness_vtime::inputs::{self, Input, Recorder, Stamp};
 use harness_vtime::{Clock, Exit};
 
-use super::{CACHE_VARIABLE, cache_directory, hash};
+use super::{Activity, CACHE_VARIABLE, cache_directory, hash};
 use crate::executable::Executable;
 use crate::machine::{Machine, new_store};
 use crate::offline::run_offline;
@@ -78,7 +79,8 @@ impl Content {
 
     fn open_archive(&self, date: Duration) -> io::Result<(PathBuf, File)> {
         let cache = cache_directory()?;
-        let path = cache.join(format!("{:016x}.{ARCHIVE_EXTENSION}", self.key(date)));
+        let key = self.key(date);
+        let path = cache.join(format!("{key:016x}.{ARCHIVE_EXTENSION}"));
         let unwritable = |error| {
             let cache = cache.display();
             io::Error::other(format!(
@@ -88,26 +90,29 @@ impl Content {
         if let Some(archive) = open_unchanged(&path) {
             return Ok((path, archive));
         }
-        // Parallel tests and runs wait for the first one. The lock ends with its process.
-        fs::create_dir_all(&cache).map_err(unwritable)?;
-        let lock = File::create(cache.join("anatomy.lock")).map_err(unwritable)?;
-        lock.lock()?;
+        // Parallel tests and runs wait for the first one. A lock can never be removed, so their number is limited.
+        let stem = cache.join(format!("anatomy-{:02x}", key as u8));
+        let lock = File::create(stem.with_extension("lock")).map_err(unwritable)?;
+        let _activity = Activity::begin_alone(&lock, "preparing a disk")?;
         if let Some(archive) = open_unchanged(&path) {
             return Ok((path, archive));
         }
         let recorder = Recorder::default();
         let machine = self.prepare(date, &recorder)?;
-        let partial = cache.join("anatomy.partial");
+        let partial = stem.with_extension("partial");
         let save = || {
             let mut archive = File::options()
                 .read(true)
                 .write(true)
                 .create(true)
                 .truncate(true)
+                .mode(0o600)
                 .open(&partial)?;
             machine.disk.save(&archive)?;
             archive.sync_all()?;
             archive.rewind()?;
+            let eviction = File::create(cache.join("anatomy.lock"))?;
+            eviction.lock()?;
             evict(&cache, &CACHE_LIMITS)?;
             // A rename changes the stamp, so the manifest comes after it.
             fs::rename(&partial, &path)?;

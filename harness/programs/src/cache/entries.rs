@@ -3,9 +3,8 @@
 //! Each subject has one file, so a new version replaces the old one. The file begins with a seal: a hash of the inputs
 //! and of anatomy's version.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::panic::resume_unwind;
 use std::path::Path;
 
@@ -55,9 +54,7 @@ fn on_own_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// Parallel runs read a file only after it is complete.
 fn save(cache: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
     fs::create_dir_all(cache)?;
-    // As with any other file, the umask decides who can read it.
-    let mode = Permissions::from_mode(0o666);
-    let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(cache)?;
+    let mut file = tempfile::NamedTempFile::new_in(cache)?;
     file.write_all(content)?;
     file.persist(path)?;
     Ok(())

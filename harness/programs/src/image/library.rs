@@ -1,7 +1,8 @@
 //! Finds an image by its path or its name, and keeps its files in the cache, once for each digest.
 //!
 //! A tar file has to be read to learn its digest. So a link in the cache leads from the file's stamp, or from the ID
-//! that an engine reports, to the image. Both appear by a rename, so readers need no lock.
+//! that an engine reports, to the image. Both appear by a rename. A process holds a shared lock on the
+//! configuration of each image that it uses, which keeps `eviction` away.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,12 +18,13 @@ use harness_vtime::Base;
 
 use super::Image;
 use super::archive::{Archive, FILES};
-use crate::cache::{cache_directory, hash};
+use super::eviction::{self, remove};
+use crate::cache::{Activity, cache_directory, create_private, hash};
 
 /// The variable that names a directory of saved images.
 pub const IMAGES_VARIABLE: &str = "ANATOMY_IMAGES";
 const ENGINES: [&str; 2] = ["docker", "podman"];
-const CONFIGURATION: &str = "config.json";
+pub(super) const CONFIGURATION: &str = "config.json";
 
 enum Source {
     Archive(Archive),
@@ -42,28 +44,28 @@ impl Image {
         remedy: Option<&str>,
     ) -> Result<Arc<Image>, String> {
         // It saves the restarts of a run the question to the engine, and cannot change that run.
-        static LOADED: Lock<BTreeMap<u64, Arc<Image>>> = Lock::new(BTreeMap::new());
+        static LOADED: Lock<BTreeMap<u64, (Arc<Image>, File)>> = Lock::new(BTreeMap::new());
         let variable =
             std::env::var_os(IMAGES_VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from);
         let (text, directory) = (name.to_string_lossy(), directory.or(variable.as_deref()));
         let archive =
             Archive::at(name).filter(|_| !is_name).or_else(|| find_saved(&text, directory?));
         let key = hash((name, archive.as_ref().map(stamp)));
-        if let Some(image) = LOADED.lock().get(&key) {
+        if let Some((image, _)) = LOADED.lock().get(&key) {
             return Ok(image.clone());
         }
         let Some(source) = archive.map(Source::Archive).or_else(|| ask_engines(&text)) else {
             return Err(describe_missing((&text, is_name), directory, remedy));
         };
         let explain = |why: String| format!("cannot unpack the image {text}: {why}");
-        let folder = unpack_once(&source).map_err(|error| explain(error.to_string()))?;
+        let (folder, claim) = unpack_once(&source).map_err(|error| explain(error.to_string()))?;
         let read =
             || Ok::<_, io::Error>(serde_json::from_slice(&fs::read(folder.join(CONFIGURATION))?)?);
         let parts = read().and_then(|config| Ok((config, Base::of_folder(&folder.join(FILES))?)));
         let (config, base) =
             parts.map_err(|error| explain(format!("{error}; remove {}", folder.display())))?;
         let image = Arc::new(Image::configured(config, base).map_err(explain)?);
-        LOADED.lock().insert(key, image.clone());
+        LOADED.lock().insert(key, (image.clone(), claim));
         Ok(image)
     }
 }
@@ -120,23 +122,23 @@ fn stamp(archive: &Archive) -> u64 {
     hash((stamps, &archive.name))
 }
 
-/// Returns the folder of an image in the cache.
-fn unpack_once(source: &Source) -> io::Result<PathBuf> {
+/// Returns the folder of an image in the cache, and the file that keeps it there.
+fn unpack_once(source: &Source) -> io::Result<(PathBuf, File)> {
     let cache = cache_directory()?.join("images");
     let key = match source {
         Source::Archive(archive) => stamp(archive),
         Source::Engine(_, id) => hash(id),
     };
     let link = cache.join(format!("{key:016x}.link"));
-    if let Ok(folder) = link.canonicalize() {
-        return Ok(folder);
+    if let Ok(claimed) = eviction::claim(&link) {
+        return Ok(claimed);
     }
     let unwritable =
         |error| io::Error::other(format!("cannot write to {}: {error}", cache.display()));
-    let lock = fs::create_dir_all(&cache)
+    let lock = create_private(&cache)
         .and_then(|()| File::create(cache.join("lock")))
         .map_err(unwritable)?;
-    lock.lock()?;
+    let _activity = Activity::begin_alone(&lock, "unpacking an image")?;
     if !link.exists() {
         let partial = cache.join("partial");
         remove(&partial);
@@ -145,7 +147,9 @@ fn unpack_once(source: &Source) -> io::Result<PathBuf> {
         _ = fs::remove_file(&link);
         symlink(id?, &link)?;
     }
-    link.canonicalize()
+    let claimed = eviction::claim(&link)?;
+    eviction::evict(&cache)?;
+    Ok(claimed)
 }
 
 /// Returns the name of the image's folder in `cache`.
@@ -182,12 +186,4 @@ fn unpack(source: &Source, partial: &Path, cache: &Path) -> io::Result<String> {
         fs::rename(new, cache.join(&id))?;
     }
     Ok(id)
-}
-
-fn remove(folder: &Path) {
-    // An image can have folders that their owner may not write to.
-    if fs::remove_dir_all(folder).is_err() && folder.exists() {
-        _ = Command::new("chmod").args(["-R", "u+rwx"]).arg(folder).status();
-        _ = fs::remove_dir_all(folder);
-    }
 }

@@ -1,6 +1,7 @@
 //! What runs for an image: a saved one from an `archive`, a root file system in a folder, or a command of this machine.
 
 mod archive;
+mod eviction;
 mod launch;
 mod library;
 mod signal;
