@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::candidate::{Candidate, Passed, Planned};
-use crate::model::kinds::Action;
+use crate::model::kinds::Action::{self, *};
 use crate::model::message::Effect;
 use crate::model::place::{Place, PlaceKind};
 use crate::model::schedule::{Damage, Schedule};
@@ -42,73 +42,92 @@ pub(super) struct Wish<'a> {
     pub choice: Choice<'a>,
 }
 
+/// The cost of a fault at a request that commits, at one that changes an open transaction, and at a read. A file has
+/// only one cost. `None` leaves the fault out.
+type Costs = [Option<u32>; 3];
+
+const fn by_effect(commit: u32, pending: u32, read: u32) -> Costs {
+    [Some(commit), Some(pending), Some(read)]
+}
+
+const fn always(cost: u32) -> Costs {
+    by_effect(cost, cost, cost)
+}
+
+const fn only_commits(cost: u32) -> Costs {
+    [Some(cost), None, None]
+}
+
+const STOP: &[Action] = &[Kill, PowerOff, Terminate];
+
+/// The faults of each step, with their costs and their [preference](Wish::preference). Of each list of actions, the
+/// first one that is allowed counts.
+static WISHES: [(Step, Angle, Costs, u8, &[Action]); 26] = [
+    // The server commits, and its client never learns that.
+    (Step::Sent, Angle::Crash, by_effect(1, 3, 3), 1, STOP),
+    // A retry after a commit is the most common way to do something twice.
+    (Step::Sent, Angle::LostReply, by_effect(0, 3, 3), 0, &[LoseReply]),
+    // A rival can overtake any write.
+    (Step::Sent, Angle::Hold, by_effect(1, 1, 3), 0, &[Hold]),
+    // Code swallows the error of a write more often than that of a read, whose result it needs.
+    (Step::Sent, Angle::Refusal, by_effect(1, 2, 4), 1, &[Cancel, RefuseRequest]),
+    // A graceful stop mostly finishes its requests.
+    (Step::Sent, Angle::Other(Terminate, None), always(4), 0, &[Terminate]),
+    // The same lost reply, if only the server may fail.
+    (Step::Received, Angle::LostReply, by_effect(0, 3, 3), 0, &[LoseReply]),
+    // A server that dies with an unread write refuses it in any protocol.
+    (Step::Received, Angle::Refusal, [Some(2), Some(2), None], 0, STOP),
+    // An acknowledged write has to be durable, and to survive a change of the server.
+    (Step::Answered, Angle::PowerLoss(None), only_commits(1), 0, &[PowerOff, Kill]),
+    (Step::Answered, Angle::Other(FailOver, None), only_commits(1), 0, &[FailOver]),
+    (Step::Answered, Angle::Other(Move, None), only_commits(1), 0, &[Move]),
+    // After other requests, a crash shows only how the client reconnects.
+    (Step::Answered, Angle::Crash, [None, Some(3), Some(3)], 0, STOP),
+    // Few programs check each write.
+    (Step::Writing, Angle::Other(FillDisk, None), always(1), 0, &[FillDisk]),
+    // An append or a new name leaves the old data intact, so only its recovery can be wrong.
+    (Step::Written, Angle::Crash, always(2), 0, STOP),
+    (Step::Written, Angle::PowerLoss(Some(Damage::Torn)), always(3), 0, &[PowerOff]),
+    (Step::Written, Angle::PowerLoss(Some(Damage::Zeros)), always(3), 0, &[PowerOff]),
+    (Step::Named, Angle::Crash, always(2), 0, STOP),
+    (Step::Named, Angle::PowerLoss(Some(Damage::Torn)), always(3), 0, &[PowerOff]),
+    (Step::Named, Angle::PowerLoss(Some(Damage::Zeros)), always(3), 0, &[PowerOff]),
+    // The old content is gone before the new one is complete.
+    (Step::Overwritten, Angle::Crash, always(0), 0, STOP),
+    (Step::Overwritten, Angle::Other(FillDisk, None), always(1), 0, &[FillDisk]),
+    (Step::Overwritten, Angle::PowerLoss(Some(Damage::Torn)), always(2), 0, &[PowerOff]),
+    // A rename without a sync is the classic way to lose a file.
+    (Step::Renamed, Angle::PowerLoss(Some(Damage::Data)), always(0), 0, &[PowerOff]),
+    (Step::Renamed, Angle::Crash, always(1), 0, STOP),
+    // A program that syncs has thought of crashes, but perhaps not of an early reply or of an error.
+    (Step::Syncing, Angle::PowerLoss(None), always(2), 0, &[PowerOff]),
+    (Step::Syncing, Angle::Other(FailDisk, None), always(2), 0, &[FailDisk]),
+    // What is left is a second file, or the directory.
+    (Step::Synced, Angle::PowerLoss(None), always(3), 0, &[PowerOff, Kill]),
+];
+
 /// Returns the faults of a spot, from those that its point allows.
 fn wishes<'a>(spot: &Spot, choices: &[Choice<'a>]) -> Vec<Wish<'a>> {
-    use Action::*;
-    let mut all = Vec::new();
-    // The first choice of an action is the shortest.
-    let mut wish = |angle: Angle, cost, preference, actions: &[Action]| {
-        let damage = if let Angle::PowerLoss(damage) = angle { damage } else { None };
-        let find =
-            |action: &Action| choices.iter().find(|it| (it.action, it.damage) == (*action, damage));
-        all.extend(actions.iter().find_map(find).map(|&choice| Wish {
-            angle,
-            cost,
-            preference,
-            choice,
-        }));
-    };
-    let by_effect = |[commit, pending, none]: [u32; 3]| match spot.effect {
+    let cost_of = |[commit, pending, read]: Costs| match spot.effect {
         Effect::Commit => commit,
         Effect::Pending => pending,
-        Effect::None => none,
+        Effect::None => read,
     };
-    let early = |cost| if spot.begins_gap { 0 } else { cost };
-    let other = |action| Angle::Other(action, None);
-    let (stop, writes) = (&[Kill, PowerOff, Terminate], spot.effect != Effect::None);
-    match spot.step {
-        Step::Sent => {
-            wish(Angle::Crash, early(by_effect([1, 3, 3])), 1, stop);
-            wish(Angle::LostReply, by_effect([0, 3, 3]), 0, &[LoseReply]);
-            wish(Angle::Hold, by_effect([1, 1, 3]), 0, &[Hold]);
-            wish(Angle::Refusal, by_effect([1, 2, 4]), 1, &[Cancel, RefuseRequest]);
-            wish(other(Terminate), 4, 0, &[Terminate]);
+    let mut all = Vec::new();
+    for (_, angle, costs, preference, actions) in WISHES.iter().filter(|it| it.0 == spot.step) {
+        // Between two commits of one piece of work, a stop of either side leaves half of it.
+        let (cost, preference) = match (spot.step, angle) {
+            (Step::Sent, Angle::Crash) if spot.begins_gap => (Some(0), *preference),
+            (Step::Received, Angle::Refusal) if spot.ends_gap => (Some(0), 2),
+            _ => (cost_of(*costs), *preference),
+        };
+        let damage = if let Angle::PowerLoss(damage) = angle { *damage } else { None };
+        // The first choice of an action is the shortest.
+        let find =
+            |action: &Action| choices.iter().find(|it| (it.action, it.damage) == (*action, damage));
+        if let Some((cost, &choice)) = cost.zip(actions.iter().find_map(find)) {
+            all.push(Wish { angle: angle.clone(), cost, preference, choice });
         }
-        Step::Received => {
-            wish(Angle::LostReply, by_effect([0, 3, 3]), 0, &[LoseReply]);
-            match spot.ends_gap {
-                true => wish(Angle::Refusal, 0, 2, stop),
-                false if writes => wish(Angle::Refusal, 2, 0, stop),
-                false => {}
-            }
-        }
-        Step::Answered if spot.effect == Effect::Commit => {
-            wish(Angle::PowerLoss(None), 1, 0, &[PowerOff, Kill]);
-            wish(other(FailOver), 1, 0, &[FailOver]);
-            wish(other(Move), 1, 0, &[Move]);
-        }
-        Step::Answered => wish(Angle::Crash, 3, 0, stop),
-        Step::Writing => wish(other(FillDisk), 1, 0, &[FillDisk]),
-        Step::Written | Step::Named => {
-            wish(Angle::Crash, 2, 0, stop);
-            for damage in [Damage::Torn, Damage::Zeros] {
-                wish(Angle::PowerLoss(Some(damage)), 3, 0, &[PowerOff]);
-            }
-        }
-        Step::Overwritten => {
-            wish(Angle::Crash, 0, 0, stop);
-            wish(other(FillDisk), 1, 0, &[FillDisk]);
-            wish(Angle::PowerLoss(Some(Damage::Torn)), 2, 0, &[PowerOff]);
-        }
-        Step::Renamed => {
-            wish(Angle::PowerLoss(Some(Damage::Data)), 0, 0, &[PowerOff]);
-            wish(Angle::Crash, 1, 0, stop);
-        }
-        Step::Syncing => {
-            wish(Angle::PowerLoss(None), 2, 0, &[PowerOff]);
-            wish(other(FailDisk), 2, 0, &[FailDisk]);
-        }
-        Step::Synced => wish(Angle::PowerLoss(None), 3, 0, &[PowerOff, Kill]),
     }
     if (spot.step, spot.effect) == (Step::Sent, Effect::Commit) {
         let longest = choices.iter().filter(|it| it.action == Hold).max_by_key(|it| it.duration);
@@ -123,7 +142,8 @@ fn wishes<'a>(spot: &Spot, choices: &[Choice<'a>]) -> Vec<Wish<'a>> {
         choices.iter().filter(|it| it.action == Begin && spot.place.kind != PlaceKind::File)
     {
         let angle = Angle::Other(Begin, choice.peer.cloned());
-        all.push(Wish { angle, cost: by_effect([1, 2, 2]), preference: 0, choice });
+        let cost = if spot.effect == Effect::Commit { 1 } else { 2 };
+        all.push(Wish { angle, cost, preference: 0, choice });
     }
     all
 }
