@@ -83,6 +83,15 @@ impl Ending {
         }
     }
 
+    /// Returns the lines that name further failed tests, in the same way as that first line.
+    pub fn further_failed_tests(&self) -> Vec<String> {
+        let mut lines = self.log.lines().map(|line| &line.text);
+        let mark =
+            lines.find_map(|line| FAILURE_MARKS[0].iter().find(|mark| line.contains(**mark)));
+        let further = lines.filter(|line| mark.is_some_and(|mark| line.contains(mark)));
+        further.map(|line| line.trim().chars().take(LINE_MAX).collect()).collect()
+    }
+
     /// Returns its exit, with that line.
     pub fn describe(&self) -> String {
         let line = self.error_line().map_or_default(|line| format!(": {line}"));

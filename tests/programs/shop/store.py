@@ -1,5 +1,6 @@
 """A store of texts on port 8000, for the tests of `anatomy search`. Its arguments select its traits."""
 
+import gzip
 import os
 import sys
 import time
@@ -35,13 +36,22 @@ class Store(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
+        if self.path[1:].isdigit() and len(self.path) == 4:
+            return self.answer(int(self.path[1:]), b"as asked")
         value = read(self.path[1:])
         self.answer(404 if value is None else 200, value or b"")
 
     def do_PUT(self) -> None:
-        is_new = read(self.path[1:]) is None
-        write(self.path[1:], self.rfile.read(int(self.headers["Content-Length"])))
-        self.answer(201 if is_new else 200, b"")
+        key, value = self.path[1:], self.rfile.read(int(self.headers["Content-Length"]))
+        old, reply = read(key), b""
+        if "counts" in TRAITS:
+            value = reply = b"%d" % (int(old or 0) + 1)
+        if "stamps" in TRAITS:
+            reply = b"%d " % time.time()
+        write(key, value)
+        if "splits" in TRAITS and old is None:
+            write(f"{key}-copy", value)
+        self.answer(201 if old is None else 200, reply)
 
     def do_POST(self) -> None:
         """Takes the name in the path, unless it is taken."""
@@ -57,6 +67,15 @@ class Store(BaseHTTPRequestHandler):
         if is_restart and ("breaks" in TRAITS or is_warming or shows_damage):
             status = 500
         self.send_response(status)
+        if "compresses" in TRAITS:
+            is_away = is_restart and time.monotonic() - began < 3
+            body = gzip.compress(b'[{"error": {"code": 1}}]' if is_away else body)
+            self.send_header("Content-Encoding", "gzip")
+        if "closes" in TRAITS:
+            self.send_header("Connection", "close")
+            self.end_headers()
+            self.wfile.write(body)
+            return
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
         chunk = b"%x\r\n%s\r\n" % (len(body), body) if body else b""
@@ -64,4 +83,6 @@ class Store(BaseHTTPRequestHandler):
 
 
 write("started", b"")
+if is_restart and "dawdles" in TRAITS:
+    time.sleep(75)
 ThreadingHTTPServer(("0.0.0.0", 8000), Store).serve_forever(poll_interval=60)

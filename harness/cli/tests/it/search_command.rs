@@ -1,5 +1,9 @@
 //! `anatomy search`, with the services of `tests/programs/shop`.
 
+mod gateway;
+mod secrets;
+mod verdicts;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -22,6 +26,7 @@ const WRITE_AND_READ: &str = "put $key tea >/dev/null; expect \"$(get $key)\" te
 const KILL_AT_THE_READ: &str = "kill api after its 1st read from suite containing GET, for 500ms";
 const KILL_AT_THE_WRITE: &str = "kill api after its 1st sync, for 500ms";
 const LONG_PAUSE: &str = "pause api after its 1st read from suite containing GET, for 45s";
+const IMITATED: &str = "the same delays, errors and repeats have this result";
 
 /// A directory with the services and a suite.
 struct Project(TempDir);
@@ -70,6 +75,10 @@ impl Project {
         self.run(&line, status, expected)
     }
 
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).expect(name);
+    }
+
     fn read(&self, name: &str) -> String {
         fs::read_to_string(self.0.path().join(name)).expect(name)
     }
@@ -85,7 +94,7 @@ fn wrong_use_has_status_2_and_names_its_cause() {
     for (options, expected) in [
         ("-- true", "there is no stack"),
         ("--program api=true", "name the suite after `--`"),
-        ("--program api -- true", "expected NAME=COMMAND"),
+        ("--program api -- true", "<NAME=COMMAND>': expected a name, `=` and its value"),
         ("--program API=true -- true", "invalid name"),
         ("--program a=true --redis a -- true", "used twice"),
         ("--program suite=true -- true", "reserved"),
@@ -178,17 +187,21 @@ fn fault_uses_up_no_timeout_but_the_wall_clock_goes_on() {
 #[ignore = "slow"]
 fn correct_service_is_not_blamed_for_what_any_would_do() {
     let deadline = "put $key tea; end=$(($(date +%s) + 5)); get $key; [ $(date +%s) -lt $end ]";
+    let is_recent = "set -- $(put $key tea); sleep 1; [ $1 -lt $(($(date +%s) + 5)) ]";
+    let is_not_early = "before=$(date +%s); set -- $(put $key tea); [ $1 -ge $before ]";
+    let skew = |action, time| {
+        format!(
+            "{action} the clock of api after its 1st read from suite containing PUT, for {time}"
+        )
+    };
     for (traits, suite, schedule, excuse) in [
-        (
-            "",
-            "expect $(put $key tea) 201",
-            KILL_AT_THE_WRITE,
-            "has got another status when it was repeated",
-        ),
-        ("", "call -X POST localhost:8000/$key", KILL_AT_THE_WRITE, "1  POST /* has failed"),
-        ("expires", WRITE_AND_READ, LONG_PAUSE, "the same delays and errors have this result"),
-        ("", deadline, LONG_PAUSE, "the same delays and errors have this result"),
-        ("warms", WRITE_AND_READ, KILL_AT_THE_READ, "excused: 1"),
+        ("", "expect $(put $key tea) 201", KILL_AT_THE_WRITE, IMITATED),
+        ("counts", "expect $(put $key tea) 1201", KILL_AT_THE_WRITE, IMITATED),
+        ("", "call -X POST localhost:8000/$key", KILL_AT_THE_WRITE, "POST /* has failed"),
+        ("expires", WRITE_AND_READ, LONG_PAUSE, IMITATED),
+        ("", deadline, LONG_PAUSE, IMITATED),
+        ("stamps", is_recent, &skew("advance", "500ms"), "compares its own clock"),
+        ("stamps", is_not_early, &skew("set back", "500ms"), "compares its own clock"),
         // Its fixture stays behind after the error.
         (
             "",
@@ -198,7 +211,7 @@ fn correct_service_is_not_blamed_for_what_any_would_do() {
         ),
     ] {
         let Some(project) = Project::new(suite) else { return };
-        project.search(traits, &format!("--replay '{schedule}'"), 0, &[excuse]);
+        project.search(traits, &format!("--replay '{schedule}'"), 1, &["inconclusive", excuse]);
     }
 }
 
@@ -207,7 +220,12 @@ fn correct_service_is_not_blamed_for_what_any_would_do() {
 fn errors_are_seen_at_the_address_of_a_service_and_in_a_crash_of_the_suite() {
     let by_name = "call -X POST api:8000/$key || sh -c 'kill -SEGV $$'";
     let Some(project) = Project::new(by_name) else { return };
-    project.search("", &format!("--replay '{KILL_AT_THE_WRITE}'"), 0, &["POST /* has failed"]);
+    project.search(
+        "",
+        &format!("--replay '{KILL_AT_THE_WRITE}'"),
+        1,
+        &["excused: POST /* has failed"],
+    );
     project.search(
         "",
         &format!("--replay '{KILL_AT_THE_WRITE}' --repeat POST --in api"),
@@ -337,17 +355,6 @@ fn three_bugs_of_the_shop_are_found_with_its_unchanged_test() {
             1,
             &[expected],
         );
-    }
-}
-
-#[test]
-fn results_hide_the_secrets_of_the_command_line() {
-    let Some(project) = Project::new("get key; exit 1") else { return };
-    let line = "anatomy search --program 'api=API_TOKEN=hunter2 python3 store.py' --env DB=postgres://u:hunter2@db/x \
-                --replay 'no faults' --json r.json --junit r.xml -- sh suite.sh '{\"password\": \"hunter2\"}'";
-    let text = project.run(line, 1, &["postgres://u:***@db/x", "# replace each *** by its secret"]);
-    for text in [text, project.read("r.json"), project.read("r.xml")] {
-        assert!(!text.contains("hunter2"), "{text}");
     }
 }
 

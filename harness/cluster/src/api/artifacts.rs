@@ -21,7 +21,7 @@ use crate::hosts::machines::machines;
 use crate::hosts::units::units;
 use crate::model::naming::TEST_HOST;
 use crate::state::timeline::{Length, timeline};
-use crate::state::world;
+use crate::state::{secrets, world};
 
 const VARIABLE: &str = "ANATOMY_ARTIFACTS";
 const NAME_MAX: usize = 150;
@@ -33,7 +33,7 @@ pub(super) fn requested_directory() -> Option<PathBuf> {
 
 /// Returns a line for the report. `replay` is the run's command, which has the name of the test.
 pub(super) fn write(parent: &Path, replay: &str) -> String {
-    let timeline = timeline().render(Length::Complete);
+    let timeline = secrets().borrow().mask(&timeline().render(Length::Complete));
     let write = || -> Result<PathBuf, Box<dyn Error>> {
         let directory = create_new_directory(parent, replay)?;
         fs::write(directory.join("timeline.txt"), format!("{timeline}\nreplay with: {replay}\n"))?;

@@ -27,6 +27,7 @@ use crate::model::error::Result;
 use crate::model::message::hide;
 use crate::model::naming::{TEST_HOST, process_label, spare_addresses, spare_host};
 use crate::model::outcome::{Failure, Reason, Run, Transcript};
+use crate::model::wording::Phrase;
 use crate::runner::settings::number_from_env;
 use crate::runner::stall::stall_handler;
 use crate::runner::terminal::{print_uncaptured, print_warnings};
@@ -40,7 +41,7 @@ use crate::state::directory::Directory;
 use crate::state::observer::observer;
 use crate::state::report::{Shown, fail, report};
 use crate::state::timeline::{Length, timeline};
-use crate::state::{self, config, world};
+use crate::state::{self, config, secrets, world};
 
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 const LOGS_BEFORE_A_FAULT: usize = 3;
@@ -68,7 +69,7 @@ impl Builder {
             print_uncaptured(line);
         }
         print_warnings(&transcript.warnings);
-        let missing = pinned.and_then(|schedule| trace.missing_item(schedule));
+        let missing = pinned.and_then(|schedule| trace.missing_item(schedule, self.config.wording));
         match (result, missing.or(transcript.gap.clone())) {
             (Ok(value), None) => Ok(Run { seed, digest, value, transcript }),
             (Err(Reason { message, .. }), _) | (_, Some(message)) => {
@@ -154,7 +155,7 @@ impl Builder {
             .simulate_libc(own.simulates_os)
             .epoch(own.start())
             .separate_pods()
-            .on_stall(stall_handler(seed, own.cpu_limit, replay.to_owned()));
+            .on_stall(stall_handler(seed, own, replay.to_owned()));
         let spares = (0..own.max_hosts)
             .map(|index| MachineSpec::new(spare_host(index)).pod_ips(spare_addresses(index)));
         self.machines().into_iter().chain(spares).fold(config, harness_sim::Config::machine)
@@ -165,7 +166,7 @@ impl Builder {
         world().on_panic(|panic, location| {
             let name = process_label(&panic.machine, &panic.process);
             let message = format!("{name} panicked: {}", panic.message);
-            fail(Reason { message, location: location.map(str::to_owned) });
+            fail(Reason { location: location.map(str::to_owned), ..message.into() });
         });
         world().on_busy_loop(|| {
             let message = "tasks ran a million times without virtual time passing; a loop probably retries or yields without sleeping";
@@ -255,17 +256,19 @@ fn transcribe(replay: String) -> Transcript {
     let routine = logs.iter().take_while(|event| event.at < first_fault && event.level == "INFO");
     logs.drain(..routine.count().saturating_sub(LOGS_BEFORE_A_FAULT));
     if !logs.is_empty() {
-        details += "\nlast log lines (set RUST_LOG for more):\n";
+        details += &format!("\nlast log lines ({}):\n", config().wording.say(Phrase::MoreLogs));
         for same in logs.chunk_by(|a, b| (&a.machine, &a.message) == (&b.machine, &b.message)) {
             let count =
                 if same.len() > 1 { format!(" ({} times)", same.len()) } else { String::new() };
             details += &hide(&format!("{}{count}\n", same[0]));
         }
     }
+    let secrets = secrets().borrow().clone();
     Transcript {
         snapshot,
-        timeline: details,
-        warnings: report().warnings(),
+        timeline: secrets.mask(&details),
+        warnings: report().warnings().iter().map(|it| secrets.mask(it)).collect(),
+        secrets,
         gap: report().gap(),
         has_chaos_effect: random_chaos().has_effect(),
         observed: observer().update(std::mem::take),

@@ -147,11 +147,18 @@ impl Builder {
     pub fn search_for(
         mut self,
         front: &dyn driver::command::Front,
-        options: &driver::command::Options,
+        (workspace, options): (&driver::command::Workspace, &driver::command::Options),
         test: impl AsyncFn(Sim) -> Result + Sync,
-    ) -> std::io::Result<driver::command::Searched> {
+    ) -> driver::command::Searched {
         self.config.artifacts.clone_from(&options.artifacts);
-        let test = &|| test(Sim).boxed_local();
+        (self.config.wording, self.config.secrets) = (options.wording, options.secrets.clone());
+        // The user has written no test that could have returned an error.
+        let test = async || {
+            let Err(error) = test(Sim).await else { return Ok(()) };
+            crate::state::report::fail(error.reason());
+            std::future::pending().await
+        };
+        let test = &|| test().boxed_local();
         let run =
             &|order: &Order| self.run_order(order, front.replay(&order.schedule.one_line()), test);
         let subject = Subject {
@@ -161,7 +168,7 @@ impl Builder {
             depends_on_chance: false,
             replay: None,
         };
-        driver::command::search(&self.config, &subject, options, front)
+        driver::command::search(&self.config, &subject, (workspace, options), front)
     }
 
     fn run_order<T: Send>(&self, order: &Order, replay: String, test: Test<'_, T>) -> Trial {

@@ -107,7 +107,8 @@ impl Builder {
         let tally = Tally::from_iter(runs.iter().map(|run| &run.transcript.observed));
         let gap =
             is_harmless.then(|| inconclusive(NOTHING_INJECTED)).or(tally.unmet().map(never_met));
-        if let Some(message) = tally.no_success().or(gap.filter(|_| only.is_none())) {
+        let excuses = tally.suite.too_many_excuses(self.config.wording).map(|it| inconclusive(&it));
+        if let Some(message) = tally.no_success().or(excuses).or(gap.filter(|_| only.is_none())) {
             return Err(Failure::new(first, message, &runs[0].transcript));
         }
         print_unmet(&tally);

@@ -10,11 +10,13 @@ use tokio::time::sleep;
 use super::sim::Sim;
 use crate::hosts::units::units;
 use crate::hosts::waits::count_dead_connections;
-use crate::model::error::Result;
+use crate::model::error::{Error, Result};
 use crate::model::kinds::Chaos;
-use crate::model::outcome::inconclusive;
+use crate::model::outcome::{Reason, inconclusive};
 use crate::model::suite::{Alarm, Pass, Recovery, Role, SuiteRun};
+use crate::model::wording::Phrase;
 use crate::servers::programs::Program;
+use crate::servers::programs::assertions::program_assertions;
 use crate::servers::programs::drives::programs;
 use crate::servers::programs::gateway::{Gateway, Rules};
 use crate::servers::programs::stack::Stack;
@@ -49,7 +51,8 @@ impl Suite {
     }
 
     /// Adds a command that has to succeed after the faults, however the suite has ended. It is repeated until the
-    /// [`recovery_time`](Self::recovery_time) is over.
+    /// [`recovery_time`](Self::recovery_time) is over. If the suite talks only to stores, it is the application, and the
+    /// check has to hold wherever an error stops it.
     pub fn check(mut self, command: impl Into<Program>) -> Self {
         self.checks.push(command.into());
         self
@@ -179,9 +182,13 @@ impl Stack {
             () = imitate_faults() => unreachable!("it never ends"),
             copies = passes => copies,
         };
-        let mut run =
-            SuiteRun { copies, has_check: !suite.checks.is_empty(), ..SuiteRun::default() };
-        let result = self.judge(&suite, &mut run, again.pop()).await;
+        let checks = suite.checks.iter().map(Program::command_line).collect();
+        let mut run = SuiteRun { copies, checks, ..SuiteRun::default() };
+        let result = match config().guidance.role {
+            Role::Outage => Ok(()),
+            _ => self.judge(&suite, &mut run, again.pop()).await,
+        };
+        run.has_assertions = program_assertions().has_any();
         observer().update(|observed| observed.suite = Some(run));
         programs().is_suite_running.set(false);
         result
@@ -191,7 +198,7 @@ impl Stack {
         let ended =
             join_all(commands.iter_mut().map(Held::wait)).await.into_iter().flatten().next();
         let ports = self.describe_ports();
-        match ended.map(|pass| pass.failure) {
+        match ended.map(|pass| pass.failure.map(|it| it.message)) {
             None => Ok(()),
             Some(Some(failure)) => {
                 Err(format!("the suite fails before it connects to the stack: {failure}\n{ports}")
@@ -222,55 +229,76 @@ impl Stack {
                         "{count} copies have run at once. If one passes alone, they share fixtures, or their requests race"
                     ),
                 };
-                return Err(format!("the suite fails: {failure}\n{advice}").into());
+                return Err(error("the suite fails: ", failure, &advice));
             }
             match copy.error {
-                _ if suite.rules.is_plain => {
-                    return Err(format!("the suite fails: {failure}").into());
-                }
+                _ if suite.rules.is_plain => return Err(error("the suite fails: ", failure, "")),
                 Some(error) => _ = run.excuse.get_or_insert(error),
-                None => raise(run, Alarm::WrongAnswer(index), format!("wrong answer: {failure}"))?,
+                None => {
+                    raise(run, Alarm::WrongAnswer(index), error("wrong answer: ", failure, ""))?
+                }
             }
         }
-        Disturbance::calm(SETTLING_TIME).await;
-        let failed_check = self.run_checks(suite).await?;
-        let usual = config().guidance.recovery;
+        let recovery_time = suite.rules.recovery_time;
+        Disturbance::calm(SETTLING_TIME.min(recovery_time)).await;
+        let failed_checks = self.run_checks(suite).await?;
+        let setting = config().wording.say(Phrase::RecoveryTime);
+        let advice = &format!("the services have had {recovery_time:?} to recover; see {setting}");
+        let usual = config().guidance.usual.recovery;
         if let Some(again) = again.filter(|_| usual != Recovery::MeetsErrors) {
+            if run.faults.is_none() {
+                again.gateway.expect(run.refusals());
+            }
             let (recovery, pass) = recover(suite, again, usual).await;
             run.recovery = recovery;
-            if recovery > usual && run.faults.is_some() {
-                let error = pass.error.map_or_default(|error| format!("{error}; "));
-                raise(
-                    run,
-                    Alarm::NoRecovery,
-                    format!("no recovery: {error}{}", pass.failure.unwrap_or_default()),
-                )?;
+            if let Some(failure) = pass.failure.filter(|_| recovery > usual && run.faults.is_some())
+            {
+                let start = format!("no recovery: {}", pass.error.map_or_default(|it| it + "; "));
+                raise(run, Alarm::NoRecovery, error(&start, failure, advice))?;
             }
         }
-        failed_check.map_or(Ok(()), |failure| {
-            raise(run, Alarm::FailedCheck, format!("a check fails: {failure}"))
-        })
+        if let Some(address) = run.copies.iter().find_map(|copy| copy.closed.clone()) {
+            let message = format!("no recovery: {address} is closed for too long\n{advice}");
+            raise(run, Alarm::LateRecovery, message.into())?;
+        }
+        for (index, mut failure) in failed_checks {
+            // The first line is the same for all checks that print nothing.
+            let name = format!("the check is {}", run.checks[index]);
+            failure.names.push(name.clone());
+            raise(run, Alarm::FailedCheck(index), error("a check fails: ", failure, &name))?;
+        }
+        Ok(())
     }
 
-    /// Returns the first failure that lasts.
-    async fn run_checks(&self, Suite { checks, rules, .. }: &Suite) -> Result<Option<String>> {
-        let Some(first) = checks.first() else { return Ok(None) };
+    /// Returns the failures that last, each with the position of its check.
+    async fn run_checks(
+        &self,
+        Suite { checks, rules, .. }: &Suite,
+    ) -> Result<Vec<(usize, Reason)>> {
+        let Some(first) = checks.first() else { return Ok(Vec::new()) };
         let gateway =
             Gateway::start((&format!("{HOST}-check"), None), rules, self.ports_of(first).await?)
                 .await;
         gateway.open();
-        let (end, mut pause) = (world().now() + rules.patience(), Duration::from_secs(1));
-        for check in checks {
+        let (end, mut pause) = (world().now() + rules.recovery_time, Duration::from_secs(1));
+        let mut failures = Vec::new();
+        for (index, check) in checks.iter().enumerate() {
             while let Some(failure) = gateway.run(check).await.failure {
                 let Some(left) = end.checked_sub(world().now()).filter(|it| !it.is_zero()) else {
-                    return Ok(Some(failure));
+                    failures.push((index, failure));
+                    break;
                 };
                 sleep(pause.min(left)).await;
                 pause *= 8;
             }
         }
-        Ok(None)
+        Ok(failures)
     }
+}
+
+/// Returns the failure of a command, with words in front and an optional last line.
+fn error(start: &str, Reason { message, names, .. }: Reason, last_line: &str) -> Error {
+    Error::from(format!("{start}{message}\n{last_line}").trim_end()).with_names(names)
 }
 
 /// Runs the suite until it does as well as `usual`, and returns the last pass.
@@ -295,7 +323,7 @@ async fn recover(
         if grade(&pass) <= usual || (!has_used_one_up && std::mem::replace(&mut has_waited, true)) {
             break;
         }
-        Disturbance::calm(suite.rules.patience()).await;
+        Disturbance::calm(suite.rules.recovery_time).await;
         report().detail("the suite has failed, and runs again".to_owned());
         dead = dead_connections();
         pass = gateway.run(&suite.program).await;
@@ -304,7 +332,7 @@ async fn recover(
 }
 
 /// Records an alarm, and fails if that is the run's role.
-fn raise(run: &mut SuiteRun, alarm: Alarm, message: String) -> Result {
+fn raise(run: &mut SuiteRun, alarm: Alarm, error: Error) -> Result {
     run.alarms.push(alarm);
     match config().guidance.role {
         Role::Alone => {}
@@ -312,7 +340,7 @@ fn raise(run: &mut SuiteRun, alarm: Alarm, message: String) -> Result {
         _ => return Ok(()),
     }
     run.raised = Some(alarm);
-    Err(message.into())
+    Err(error)
 }
 
 /// In an imitation, this slows the suite's clock as the faults did.

@@ -96,6 +96,8 @@ fn observe_io() {
         }
         let transfer = conversations().follow(event);
         let event = &transfer.event;
+        #[cfg(feature = "programs")]
+        note_secrets(&transfer);
         if let Some(message) = event.message.as_ref().filter(|_| has_report)
             && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
             && !enters_gateway(event.process, message.flow)
@@ -108,6 +110,24 @@ fn observe_io() {
         }
     });
     datagrams::observe();
+}
+
+/// A suite and its services print the tokens and cookies of their HTTP messages.
+#[cfg(feature = "programs")]
+fn note_secrets(transfer: &crate::state::conversations::Transfer) {
+    use harness_sim::io_events::Operation;
+
+    use crate::model::message::Exchange;
+    /// Most heads are shorter.
+    const SCANNED_BYTES: usize = 4096;
+    if let Some((message, decoded)) = transfer.event.message.as_ref().zip(transfer.decoded.as_ref())
+        && matches!(decoded.exchange, Some(Exchange::HttpRequest | Exchange::HttpResponse))
+        && transfer.event.operation == Operation::Write
+        && programs().is_suite_running.get()
+    {
+        let start = &message.bytes[..message.bytes.len().min(SCANNED_BYTES)];
+        state::secrets().borrow_mut().learn_text(&String::from_utf8_lossy(start));
+    }
 }
 
 /// The timeline has the same message between the gateway and the service.

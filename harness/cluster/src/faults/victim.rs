@@ -25,6 +25,8 @@ use crate::state::timeline::timeline;
 use crate::state::world;
 
 /// The faults of chaos differ for each seed, so snapshots leave them out.
+/// How far a search shifts a clock.
+pub(crate) const SKEW_SECONDS: f64 = 30.0;
 const SHOWN: Shown = Shown::OnFailure;
 
 /// The part of a target that one fault hits.
@@ -68,7 +70,7 @@ impl Injection {
             is_over: None,
             delay: Duration::from_secs(1),
             loss_rate: 0.5,
-            skew_seconds: 30.0,
+            skew_seconds: SKEW_SECONDS,
         }
     }
 }

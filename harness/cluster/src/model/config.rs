@@ -7,8 +7,10 @@ use std::time::Duration;
 use harness_env::WallTime;
 use serde::{Deserialize, Serialize};
 
+use super::message::Secrets;
 use super::schedule::Schedule;
 use super::suite::Guidance;
+use super::wording::{Library, Wording};
 
 /// 1 January 2027. It is fixed, so that a seed repeats, and recent, so that real certificates are valid.
 const DEFAULT_START: i64 = 1_798_761_600;
@@ -36,6 +38,9 @@ pub(crate) struct Config {
     pub guidance: Guidance,
     /// It replaces `ANATOMY_ARTIFACTS`.
     pub artifacts: Option<PathBuf>,
+    pub wording: &'static dyn Wording,
+    /// Those that are known before a run.
+    pub secrets: Secrets,
 }
 
 impl Default for Config {
@@ -58,6 +63,8 @@ impl Default for Config {
             detail: Detail::REPORT,
             guidance: Guidance::default(),
             artifacts: None,
+            wording: &Library,
+            secrets: Secrets::default(),
         }
     }
 }

@@ -23,6 +23,8 @@ pub struct Error {
     /// Usually shows the error's sources, which `Display` leaves out.
     debug: String,
     location: &'static Location<'static>,
+    /// See [`Reason::names`].
+    names: Vec<String>,
     had_no_effect: bool,
     http_status: Option<u16>,
     #[cfg(feature = "etcd")]
@@ -72,6 +74,17 @@ impl Error {
         Error { grpc_code: Some(code), ..self }
     }
 
+    #[cfg(feature = "programs")]
+    pub(crate) fn with_names(self, names: Vec<String>) -> Self {
+        Error { names, ..self }
+    }
+
+    /// Returns it as a failure, without the words about who has returned it.
+    #[cfg(feature = "programs")]
+    pub(crate) fn reason(&self) -> Reason {
+        Reason { names: self.names.clone(), ..self.message.clone().into() }
+    }
+
     /// Puts `context` in front of the message.
     pub(crate) fn context(self, context: String) -> Self {
         let message = format!("{context}: {}", self.message);
@@ -93,7 +106,7 @@ impl Error {
         if !adds_nothing(debug, message) {
             text += &format!("\n  {debug}");
         }
-        Reason { message: text, location }
+        Reason { location, names: self.names.clone(), ..text.into() }
     }
 }
 
@@ -105,6 +118,7 @@ impl<E: fmt::Display + fmt::Debug> From<E> for Error {
             debug: format!("{error:?}"),
             message,
             location: Location::caller(),
+            names: Vec::new(),
             had_no_effect: false,
             http_status: None,
             #[cfg(feature = "etcd")]

@@ -1,6 +1,6 @@
 //! The table of faults that chaos can inject.
 //!
-//! A row has a kind of [`Chaos`], and the [`Action`]s by which a schedule names it. A fuzz target
+//! A row has a kind of [`Chaos`], its name in options, and the [`Action`]s by which a schedule names it. A fuzz target
 //! includes this file, so it imports nothing from this crate.
 
 use serde::{Deserialize, Serialize};
@@ -40,9 +40,9 @@ const fn cut(peer_word: &'static str) -> Traits {
 }
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])+ $kind:ident { $($action:ident $words:literal $traits:expr),+ $(,)? })+) => {
+    ($($(#[$doc:meta])+ $kind:ident $option:literal { $($action:ident $words:literal $traits:expr),+ $(,)? })+) => {
         /// A kind of fault for [`Sim::chaos`](crate::Sim::chaos).
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Chaos {
             $($(#[$doc])+ $kind,)+
@@ -60,6 +60,21 @@ macro_rules! kinds {
                 [others @ .., Chaos::Failover, Chaos::NewAddress, Chaos::HttpError] => others,
                 _ => panic!("the kinds that a test has to name come last"),
             };
+
+            /// Returns its name in Rust.
+            pub(crate) fn variant_name(self) -> &'static str {
+                match self {
+                    $(Chaos::$kind => stringify!($kind),)+
+                }
+            }
+
+            /// Returns its name in the options and files of `anatomy search`.
+            #[doc(hidden)]
+            pub fn option_name(self) -> &'static str {
+                match self {
+                    $(Chaos::$kind => $option,)+
+                }
+            }
 
             pub(crate) fn actions(self) -> &'static [Action] {
                 match self {
@@ -110,65 +125,65 @@ macro_rules! kinds {
 
 kinds! {
     /// Kills a program, and restarts it later.
-    Kill { Kill "kill" STOP }
+    Kill "kill" { Kill "kill" STOP }
     /// Pauses a program.
-    Pause { Pause "pause" STOP }
+    Pause "pause" { Pause "pause" STOP }
     /// Cuts a host's power.
-    PowerLoss { PowerOff "power off" STOP }
+    PowerLoss "power-loss" { PowerOff "power off" STOP }
     /// Isolates a host or pod.
-    Partition { Isolate "isolate" SUDDEN }
+    Partition "partition" { Isolate "isolate" SUDDEN }
     /// Lets a request arrive but loses its reply, and resets the connection when the fault ends.
     /// The target can be the client or the server.
-    LostReply { LoseReply "lose the replies of" SUDDEN }
+    LostReply "lost-reply" { LoseReply "lose the replies of" SUDDEN }
     /// Delays a host's packets by up to 1 s.
-    Latency { DelayPackets "delay the packets of" GRADUAL }
+    Latency "latency" { DelayPackets "delay the packets of" GRADUAL }
     /// Drops up to half of a host's packets.
-    PacketLoss { DropPackets "drop half the packets of" GRADUAL }
+    PacketLoss "packet-loss" { DropPackets "drop half the packets of" GRADUAL }
     /// Shifts a host's wall clock by up to 30 s.
-    ClockSkew {
+    ClockSkew "clock-skew" {
         ClockForward "advance the clock of" GRADUAL,
         ClockBack "set back the clock of" GRADUAL,
     }
     /// Delays a host's disk operations by up to 1 s.
-    SlowDisk { SlowDisk "slow the disk of" DISK }
+    SlowDisk "slow-disk" { SlowDisk "slow the disk of" DISK }
     /// Partitions a host or pod from one other host, in one direction or both. Both can still reach the rest.
-    PartialPartition {
+    PartialPartition "partial-partition" {
         Cut "partition" cut("from"),
         CutOutgoing "drop the packets from" cut("to"),
         CutIncoming "drop the packets to" cut("from"),
     }
     /// Resets the TCP connections of a host or pod. New connections work.
-    ConnectionReset { Reset "reset the connections of" Traits { is_instant: true, pair_cost: 2, ..SUDDEN } }
+    ConnectionReset "connection-reset" { Reset "reset the connections of" Traits { is_instant: true, pair_cost: 2, ..SUDDEN } }
     /// Makes name lookups fail with a temporary error.
-    DnsFailure { FailLookups "fail the lookups of" SUDDEN }
+    DnsFailure "dns-failure" { FailLookups "fail the lookups of" SUDDEN }
     /// Delivers each UDP datagram twice.
-    DuplicateDatagrams { Duplicate "duplicate the datagrams of" SUDDEN }
+    DuplicateDatagrams "duplicate-datagrams" { Duplicate "duplicate the datagrams of" SUDDEN }
     /// Swaps UDP datagrams with their successors.
-    ReorderDatagrams { Reorder "reorder the datagrams of" SUDDEN }
+    ReorderDatagrams "reorder-datagrams" { Reorder "reorder the datagrams of" SUDDEN }
     /// [Terminates](crate::Sim::terminate) a program with 30 s of grace, and restarts it later.
-    Terminate { Terminate "terminate" Traits { pair_cost: 2, ..STOP } }
+    Terminate "terminate" { Terminate "terminate" Traits { pair_cost: 2, ..STOP } }
     /// Makes a host's disk writes fail for lack of space.
-    FullDisk { FillDisk "fill the disk of" DISK }
+    FullDisk "full-disk" { FillDisk "fill the disk of" DISK }
     /// Makes a host's disk fail with I/O errors. A program loses the data of a failed sync.
-    FailingDisk { FailDisk "fail the disk of" Traits { pair_cost: 1, ..DISK } }
+    FailingDisk "failing-disk" { FailDisk "fail the disk of" Traits { pair_cost: 1, ..DISK } }
     /// Holds one TCP message that a host sends or is sent, so that those on other connections overtake it.
-    HeldMessage { Hold "hold" Traits { needs_message: true, ..SUDDEN } }
+    HeldMessage "held-message" { Hold "hold" Traits { needs_message: true, ..SUDDEN } }
     /// Makes PostgreSQL cancel a statement, or terminate its session. The target can be the client or the server.
-    DatabaseError {
+    DatabaseError "database-error" {
         Cancel "cancel" ERROR,
         EndSession "end the session at" ERROR,
     }
     /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. Only a
     /// [search](crate::Builder::search) injects it.
-    Stall { Stall "stall a thread of" SUDDEN }
+    Stall "stall" { Stall "stall a thread of" SUDDEN }
     /// Switches a `Postgres` or a `Redis` to a new server without losing data, as a managed database does. Its name
     /// leads to the new one, and open connections stay on the old one, which is read-only from then on.
-    Failover { FailOver "fail over" Traits { is_instant: true, ..SUDDEN } }
+    Failover "failover" { FailOver "fail over" Traits { is_instant: true, ..SUDDEN } }
     /// Kills a host's program, and restarts it later with another IP address, as happens to a pod or a container.
-    NewAddress { Move "give a new address to" Traits { pair_cost: 1, ..STOP } }
+    NewAddress "new-address" { Move "give a new address to" Traits { pair_cost: 1, ..STOP } }
     /// Answers an HTTP/1 request with a 503, before or after the server has handled it. Only a proxy in between
     /// could do that, so [`ANY`](Self::ANY) leaves it out.
-    HttpError {
+    HttpError "http-error" {
         RefuseRequest "answer 503 to" ERROR,
         ReplaceResponse "send 503 in place of" ERROR,
     }

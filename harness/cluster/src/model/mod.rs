@@ -12,3 +12,6 @@ pub(crate) mod place;
 pub(crate) mod pod;
 pub(crate) mod schedule;
 pub(crate) mod suite;
+pub(crate) mod suite_tally;
+pub(crate) mod symptom;
+pub(crate) mod wording;

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::outcome::inconclusive;
 use super::schedule::Schedule;
-use super::suite::{SuiteRun, SuiteTally};
+use super::suite::SuiteRun;
+use super::suite_tally::SuiteTally;
 
 /// A summary or a failure names this many conditions.
 const CONDITIONS_SHOWN: usize = 10;
@@ -119,7 +120,7 @@ impl Tally {
                 calls.all
             ))
         });
-        problem.or(self.suite.too_many_excuses()).map(|problem| inconclusive(&problem))
+        problem.map(|problem| inconclusive(&problem))
     }
 
     /// As [`Tally::no_success`], for the replay of a schedule. A fix may leave its faults or its shrunk input

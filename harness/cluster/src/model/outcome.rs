@@ -5,6 +5,7 @@ use std::fmt;
 use harness_sim::Digest;
 use serde::{Deserialize, Serialize};
 
+use super::message::Secrets;
 use super::observed::Observed;
 use super::schedule::Schedule;
 
@@ -68,7 +69,7 @@ impl Failure {
     pub(crate) fn new(seed: u64, message: String, transcript: &Transcript) -> Self {
         Failure {
             seed,
-            message,
+            message: transcript.secrets.mask(&message),
             schedule: Box::default(),
             details: transcript.details(),
             others: Vec::new(),
@@ -111,11 +112,15 @@ pub(crate) struct Reason {
     pub message: String,
     /// The place in the user's code, such as `src/lib.rs:7:5`. The message has it too.
     pub location: Option<String>,
+    /// What else has failed, besides the subject of the message's first line: further tests, or a certain check.
+    pub names: Vec<String>,
+    /// Whether a program could not even start, before any fault.
+    pub cannot_start: bool,
 }
 
 impl From<String> for Reason {
     fn from(message: String) -> Self {
-        Reason { message, location: None }
+        Reason { message, location: None, names: Vec::new(), cannot_start: false }
     }
 }
 
@@ -130,6 +135,8 @@ pub(crate) struct Transcript {
     /// Whether a fault of random chaos has had an effect. `None` without random chaos.
     pub has_chaos_effect: Option<bool>,
     pub observed: Observed,
+    /// The other texts lack them already.
+    pub secrets: Secrets,
     /// A line that says where the artifacts are.
     pub artifacts: Option<String>,
     pub replay: String,

@@ -1,22 +1,30 @@
 //! What a run of an unchanged test suite has shown, and what the search asks of such a run.
 //!
 //! A suite that knows nothing of faults fails for many reasons. A run therefore only raises an [`Alarm`], and the
-//! search tests that with two controls: an [imitation](Role::Imitation) and a [patient run](Role::Patient).
+//! search tests that with control runs, each of which has a [`Role`].
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A summary names this many excuses.
-const EXCUSES_SHOWN: usize = 5;
+use super::outcome::Reason;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Guidance {
     pub role: Role,
-    /// What the baseline has reached.
+    pub usual: Usual,
+}
+
+/// What the suite does in the baseline.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Usual {
     pub recovery: Recovery,
+    /// The suite expects these, so they are no errors.
+    pub refusals: BTreeSet<Refusal>,
+    /// Whether it talks only to stores.
+    pub is_application: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -28,10 +36,15 @@ pub(crate) enum Role {
     Probe,
     /// It fails at this alarm, which the controls have confirmed.
     Confirmed(Alarm),
-    /// The suite meets the delays and errors of another run, but the services meet no fault.
-    Imitation { of: SuiteRun, failed_writes_count: bool },
-    /// The services get far more time to recover, and the suite's wall clock waits for them too.
+    /// The suite meets the delays and errors of another run, but the services meet no fault. Nobody knows whether a
+    /// failed attempt has had an effect, so in an imitation either all of them reach the services, or none.
+    Imitation { of: SuiteRun, failed_attempts_arrive: bool },
+    /// The suite's wall clock waits for the services too.
     Patient,
+    /// The suite's wall clock is wrong by this much, for this time.
+    Shifted { seconds: f64, during: Range<Duration> },
+    /// Each HTTP request gets the status 500, to see whether the suite can fail at all.
+    Outage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +52,10 @@ pub(crate) enum Alarm {
     /// This copy of the suite has failed, although no error has reached it.
     WrongAnswer(usize),
     NoRecovery,
-    FailedCheck,
+    /// A port was still closed after the time for a recovery.
+    LateRecovery,
+    /// With its position among the checks.
+    FailedCheck(usize),
 }
 
 /// How the suite ends when it runs again, from best to worst. It can fail because its fixtures exist already.
@@ -58,24 +74,54 @@ pub(crate) struct SuiteRun {
     /// From the start of the first fault to the end of the last.
     pub faults: Option<Range<Duration>>,
     pub recovery: Recovery,
-    pub has_check: bool,
+    /// The command line of each check.
+    pub checks: Vec<String>,
+    /// Whether a service has reported assertions of its own.
+    pub has_assertions: bool,
     pub alarms: Vec<Alarm>,
     /// The alarm at which the run has failed.
     pub raised: Option<Alarm>,
-    /// Why a failure of the suite does not count.
+    /// Why a failure of the suite or of a check does not count.
     pub excuse: Option<String>,
+    /// The checks that have failed with an excuse.
+    pub excused_checks: Vec<String>,
 }
 
 /// One execution of a command behind a gateway.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Pass {
-    pub failure: Option<String>,
+    pub failure: Option<Reason>,
     /// The first error that can have reached it.
     pub error: Option<String>,
     /// Its HTTP requests, in order.
     pub exchanges: Vec<Exchange>,
     /// When a connection with another protocol has first failed.
     pub cut: Option<Duration>,
+    pub refusals: BTreeSet<Refusal>,
+    pub protocols: BTreeSet<Protocol>,
+    /// The names of its writes that have failed or were repeated.
+    pub struck_writes: BTreeSet<String>,
+    /// An address that was still closed after the time for a recovery.
+    pub closed: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Protocol {
+    Http,
+    /// That of PostgreSQL or Redis.
+    Store,
+    Other,
+}
+
+/// A reply that has the form of an error.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Refusal {
+    /// Its request, without IDs.
+    pub request: String,
+    /// The number of earlier HTTP requests with that name. One of them may expect a 500, and the next one a 200.
+    pub earlier: usize,
+    /// What it says, without IDs.
+    pub text: String,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -87,100 +133,37 @@ pub(crate) struct Exchange {
     pub delay: Duration,
     pub status: Option<u16>,
     pub is_error: bool,
-    /// Whether the service can have got it more than once.
-    pub is_repeated: bool,
+    /// How often the gateway has sent it again.
+    pub repeats: u32,
 }
 
-impl Pass {
-    /// Returns a repeated write that got a different status than without faults, such as 200 instead of 201.
-    pub fn changed_write(&self, usual: &Pass) -> Option<&Exchange> {
-        let status = |index: usize| usual.exchanges.get(index)?.status;
-        let mut all = self.exchanges.iter().enumerate();
-        let found =
-            all.find(|(index, it)| it.is_write && it.is_repeated && it.status != status(*index));
-        found.map(|(_, exchange)| exchange)
-    }
-
-    pub fn has_failed_write(&self) -> bool {
-        self.exchanges.iter().any(|it| it.is_write && it.is_error)
+impl Usual {
+    pub fn of(baseline: &SuiteRun) -> Self {
+        Usual {
+            recovery: baseline.recovery,
+            refusals: baseline.refusals(),
+            is_application: baseline.speaks_only(Protocol::Store),
+        }
     }
 }
 
-/// The totals of several runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SuiteTally {
-    /// The runs with a fault.
-    runs: usize,
-    /// Those that have passed after the gateway has repeated a request.
-    repeated: usize,
-    excuses: BTreeMap<String, usize>,
-    /// That of the baseline.
-    recovery: Option<Recovery>,
-    has_check: bool,
-}
-
-impl SuiteTally {
-    pub fn add(&mut self, run: &SuiteRun) {
-        self.has_check = run.has_check;
-        if run.faults.is_none() {
-            self.recovery.get_or_insert(run.recovery);
-            return;
-        }
-        self.runs += 1;
-        match &run.excuse {
-            Some(excuse) => *self.excuses.entry(excuse.clone()).or_default() += 1,
-            None if run.raised.is_some() => {}
-            None => {
-                let mut exchanges = run.copies.iter().flat_map(|copy| &copy.exchanges);
-                self.repeated += usize::from(exchanges.any(|it| it.is_repeated));
-            }
-        }
+impl SuiteRun {
+    pub fn refusals(&self) -> BTreeSet<Refusal> {
+        self.copies.iter().flat_map(|copy| copy.refusals.clone()).collect()
     }
 
-    pub fn excused(&self) -> usize {
-        self.excuses.values().sum()
+    pub fn speaks_only(&self, protocol: Protocol) -> bool {
+        self.copies.iter().all(|copy| copy.protocols == BTreeSet::from([protocol]))
     }
 
-    /// Returns the problem of a search in which the suite has seldom reached its assertions.
-    pub fn too_many_excuses(&self) -> Option<String> {
-        (self.excused() * 2 > self.runs && !self.has_check).then(|| {
-            format!(
-                "the suite's failure was excused in {} of {} runs with faults, so its assertions have seldom run:{}\n\
-                 If such a request is safe to repeat, name it with `Suite::repeat`. Or add a `Suite::check` of the \
-                 end state, which also judges these runs. If the suite handles errors itself, use `Suite::plain`",
-                self.excused(),
-                self.runs,
-                self.describe_excuses()
-            )
-        })
+    /// Returns whether it could have had another verdict if it had known what is [`Usual`].
+    pub fn depends_on_baseline(&self) -> bool {
+        let is_plain = self.excuse.is_none() && self.recovery == Recovery::Passes;
+        self.faults.is_some() && !(is_plain && self.refusals().is_empty())
     }
 
-    /// Returns indented lines, each after a line break.
-    pub fn describe(&self) -> String {
-        let SuiteTally { runs, repeated, .. } = self;
-        if *runs == 0 {
-            return String::new();
-        }
-        let recovery = match self.recovery.unwrap_or_default() {
-            Recovery::Passes => "",
-            Recovery::FailsWithoutErrors => {
-                "\n  the suite cannot run twice, so recovery means only that it meets no error then"
-            }
-            Recovery::MeetsErrors => {
-                "\n  left out: recovery, because the suite meets errors when it runs twice without a fault"
-            }
-        };
-        format!(
-            "\n  runs of the suite with faults: {runs}; passed after a repeated request: {repeated}; excused: {}{}{recovery}",
-            self.excused(),
-            self.describe_excuses()
-        )
-    }
-
-    fn describe_excuses(&self) -> String {
-        let mut excuses = Vec::from_iter(&self.excuses);
-        excuses.sort_by_key(|(_, runs)| std::cmp::Reverse(**runs));
-        let shown = excuses.iter().take(EXCUSES_SHOWN);
-        shown.map(|(excuse, runs)| format!("\n  {runs:5}  {excuse}")).collect()
+    /// Returns its excuse, unless checks have judged the state that the suite has left.
+    pub fn unjudged(&self) -> Option<&str> {
+        self.excuse.as_deref().filter(|_| self.checks.is_empty() || !self.excused_checks.is_empty())
     }
 }

@@ -7,7 +7,9 @@ use harness_sim::fork;
 use harness_sim::watchdog::{Stall, StallSink};
 
 use super::terminal::print_uncaptured;
+use crate::model::config::Config;
 use crate::model::naming::process_label;
+use crate::model::wording::Phrase;
 
 /// A blocked run gets this many times the limit, because it may be waiting for a real program.
 const BLOCKED_FACTOR: u32 = 3;
@@ -20,7 +22,8 @@ const CAUSES: &str = "Look for a loop without an `await`, a deadlock, or a `spaw
                       a lock or a channel. Code that needs real threads runs with `Program::function`";
 
 /// A run with its own process is ended. Any other run shares its process with other tests, and only warns.
-pub(crate) fn stall_handler(seed: u64, limit: Duration, replay: String) -> StallSink {
+pub(crate) fn stall_handler(seed: u64, config: &Config, replay: String) -> StallSink {
+    let (limit, setting) = (config.cpu_limit, config.wording.say(Phrase::CpuLimit));
     Arc::new(move |stall: &Stall| {
         let who = stall
             .process
@@ -43,7 +46,7 @@ pub(crate) fn stall_handler(seed: u64, limit: Duration, replay: String) -> Stall
         } else if stall.cpu >= limit || stall.idle >= limit.saturating_mul(BLOCKED_FACTOR) {
             let place = stall.find_call().map_or_default(|call| format!(" It is in {call}."));
             print_uncaptured(&format!(
-                "{who} did not yield within the `cpu_limit` of {limit:?}.{place} {CAUSES}"
+                "{who} did not yield within the {setting} of {limit:?}.{place} {CAUSES}"
             ));
             fork::exit(1);
         }

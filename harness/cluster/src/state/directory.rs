@@ -22,7 +22,7 @@ use crate::state;
 pub(crate) static PARENT: Lock<Option<PathBuf>> = Lock::new(None);
 
 /// A directory that is created on first use, and removed when it is dropped.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Directory {
     root: OnceLock<PathBuf>,
     /// The subdirectories that have moved to the disk of a real program, with their new paths.

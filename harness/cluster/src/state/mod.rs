@@ -25,6 +25,7 @@ use std::rc::Rc;
 use harness_sim::World;
 
 use crate::model::config::Config;
+use crate::model::message::Secrets;
 
 const OUTSIDE: &str = "a Sim can only be used inside its run";
 
@@ -37,7 +38,9 @@ thread_local! {
 pub(crate) fn enter(world: World, config: Config) {
     assert!(!is_active(), "runs cannot be nested");
     WORLD.set(Some(world));
+    let secrets = RefCell::new(config.secrets.clone());
     add(config);
+    add(secrets);
 }
 
 /// Drops all parts. Their destructors already find the run inactive.
@@ -86,5 +89,10 @@ pub(crate) fn world() -> World {
 }
 
 pub(crate) fn config() -> Rc<Config> {
+    get()
+}
+
+/// Returns those that the run has seen so far.
+pub(crate) fn secrets() -> Rc<RefCell<Secrets>> {
     get()
 }

@@ -38,8 +38,8 @@ fn summary_names_the_requests_that_lack_their_faults() {
         search.to_string()
     };
     let (short, long) = (summary(8), summary(80));
-    assert!(short.contains("not covered") && short.contains("\n    shop: "), "{short}");
-    assert!(long.contains("requests: 6 of 6") && !long.contains("not covered"), "{long}");
+    assert!(short.contains("not tried") && short.contains("\n    shop: "), "{short}");
+    assert!(long.contains("requests: 6 of 6") && !long.contains("not tried"), "{long}");
 }
 
 #[test]

@@ -109,7 +109,7 @@ fn passing_search_says_what_its_calls_have_met() {
     no failure in 200 runs
       different inputs: 28; also with faults: 18
       covered requests: 25 of 32
-      not covered; raise `budget` or ANATOMY_SCHEDULES, or aim with `only_at`:
+      not tried; raise `budget` or ANATOMY_SCHEDULES, or aim with `only_at`:
         counter: %
         counter: +
         counter: J

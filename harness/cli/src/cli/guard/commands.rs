@@ -109,11 +109,12 @@ impl<'a> Files<'a> {
 
     /// Returns the files of `anatomy search`.
     pub fn of_search(settings: &'a search::args::Settings, accepted_file: &Path) -> Self {
+        let programs = Vec::from_iter(settings.program.iter().map(ToString::to_string));
         Files::default()
             .reads(&settings.compose)
             .reads(settings.postgres.iter().map(|it| value(it)))
             .reads(
-                [&settings.command, &settings.program, &settings.check]
+                [&settings.command, &programs, &settings.check]
                     .into_iter()
                     .flat_map(|it| named_files(it, None)),
             )

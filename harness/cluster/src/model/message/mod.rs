@@ -4,10 +4,13 @@
 //! needs no protocol. A fuzz target includes this module, so it imports nothing from this crate.
 
 mod http;
+mod known_secrets;
 mod postgres;
 mod redis;
 mod replaceable;
+mod secret_names;
 mod secrets;
+mod sql;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -15,12 +18,12 @@ mod values;
 mod words;
 
 pub(crate) use self::http::UNAVAILABLE;
+pub use self::known_secrets::Secrets;
 pub(crate) use self::postgres::{cancellation, termination};
 pub(crate) use self::replaceable::Execution;
-pub use self::secrets::hide;
-pub(crate) use self::secrets::hide_bytes;
 #[cfg(feature = "programs")]
 pub(crate) use self::secrets::show;
+pub(crate) use self::secrets::{hide, hide_bytes};
 pub(crate) use self::subject::{Effect, Subject, Turn, without_ids};
 pub(crate) use self::words::{contains, head, readable_text, stable_words, words};
 
@@ -31,6 +34,8 @@ pub(crate) struct Decoded {
     pub text: String,
     /// What it is about, without parameters and rows.
     pub topic: String,
+    /// The queries or commands that the topic has joined.
+    pub parts: Vec<String>,
     /// Whether it makes PostgreSQL execute its topic.
     pub executes: bool,
     /// Whether it only logs in, or prepares or closes a statement.
@@ -38,6 +43,8 @@ pub(crate) struct Decoded {
     pub exchange: Option<Exchange>,
     /// Its SQL statements, apart from transaction control.
     pub executions: Vec<Execution>,
+    /// The code and the text of each error of PostgreSQL.
+    pub errors: Vec<String>,
 }
 
 /// A message that an error can take the place of.
@@ -99,17 +106,13 @@ impl Decoder {
         })
     }
 
-    /// Decodes a write of the server, and returns whether it has an error. That is `None` for an unknown protocol.
-    #[cfg(feature = "programs")]
-    pub fn is_error(&mut self, bytes: &[u8]) -> Option<bool> {
-        let topic = self.decode(Sender::Server, bytes).map_or_default(|decoded| decoded.topic);
+    /// Decodes a write of the server, and returns its errors. That is `None` for an unknown protocol.
+    #[cfg(any(feature = "programs", test))]
+    pub fn errors(&mut self, bytes: &[u8]) -> Option<Vec<String>> {
+        let decoded = self.decode(Sender::Server, bytes);
         match self {
-            Decoder::Postgres(_) => {
-                Some(["ERROR ", "FATAL ", "PANIC "].iter().any(|it| topic.contains(it)))
-            }
-            Decoder::Redis(_) => {
-                Some(bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-")))
-            }
+            Decoder::Postgres(_) => Some(decoded?.errors),
+            Decoder::Redis(connection) => connection.replies.errors(bytes),
             _ => None,
         }
     }

@@ -13,7 +13,8 @@ use pgwire::messages::{
 };
 
 use super::replaceable::{Finder, Kind, skip_comments};
-use super::secrets::{self, show};
+use super::secret_names::is_mentioned;
+use super::secrets::show;
 use super::{Decoded, Exchange, Sender, Unreadable, shorten, values};
 
 const SQL_MAX: usize = 100;
@@ -104,6 +105,7 @@ struct Line {
     /// It is shown only if there is nothing else.
     setup: String,
     rows: Vec<String>,
+    errors: Vec<String>,
 }
 
 impl Session {
@@ -181,7 +183,7 @@ impl Session {
             Frontend::Parse(parse) => {
                 line.setup = format!("prepare {}", show(&parse.query, SQL_MAX));
                 let (sql, parameter_types) = (parse.query, parse.type_oids);
-                let has_secret = secrets::is_mentioned(sql.as_bytes());
+                let has_secret = is_mentioned(sql.as_bytes());
                 let statement =
                     Statement { sql, has_secret, parameter_types, ..Statement::default() };
                 self.statements.insert(parse.name, statement);
@@ -252,10 +254,8 @@ impl Session {
                 let (statement, fields) =
                     (self.statements.entry(name).or_default(), description.fields);
                 statement.column_types = fields.iter().map(|field| field.type_id).collect();
-                statement.secret_columns = fields
-                    .iter()
-                    .map(|field| secrets::is_mentioned(field.name.as_bytes()))
-                    .collect();
+                statement.secret_columns =
+                    fields.iter().map(|field| is_mentioned(field.name.as_bytes())).collect();
             }
             // The server ignores the `Sync` behind the `Execute`, and the client sends another after the data.
             (Backend::CopyInResponse(_), Some(Awaited::Rows(_))) => {
@@ -306,6 +306,7 @@ impl Session {
                     |code| error.fields.iter().find(|it| it.0 == code).map_or("", |it| &*it.1);
                 let message = format!(": {}", show(field(b'M'), SQL_MAX));
                 line.add(&format!("{} {}", field(b'S'), field(b'C')), &message);
+                line.errors.push(format!("{}{message}", field(b'C')));
             }
             (Backend::NotificationResponse(notification), _) => {
                 let payload = format!(" {}", values::printable(notification.payload.as_bytes()));
@@ -334,6 +335,13 @@ impl Line {
             true => (self.setup.clone(), self.setup),
             false => (shorten(&self.texts.join("; "), TEXT_MAX), self.topics.join("; ")),
         };
-        Decoded { text, topic, is_setup, ..Decoded::default() }
+        Decoded {
+            text,
+            topic,
+            is_setup,
+            parts: self.topics,
+            errors: self.errors,
+            ..Decoded::default()
+        }
     }
 }

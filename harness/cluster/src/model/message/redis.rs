@@ -6,7 +6,8 @@
 use redis_protocol::resp3::decode::complete;
 use redis_protocol::resp3::types::{OwnedFrame, Resp3Frame};
 
-use super::secrets::{HIDDEN, is_harmless, is_mentioned};
+use super::secret_names::is_mentioned;
+use super::secrets::{HIDDEN, is_harmless};
 use super::values::printable;
 use super::{Decoded, Sender, head, shorten};
 
@@ -22,6 +23,44 @@ pub(crate) struct Connection {
     /// Whether one of the latest commands names a secret, which any string in their replies could then be.
     asks_for_secret: bool,
     is_answered: bool,
+    #[cfg(any(feature = "programs", test))]
+    pub(super) replies: Replies,
+}
+
+/// Follows the frames of a server across its writes, so that no value is taken for an error.
+#[cfg(any(feature = "programs", test))]
+#[derive(Default)]
+pub(super) struct Replies {
+    /// The start of a line that has not ended.
+    line: Vec<u8>,
+    /// The bytes that a string lacks, with its line break.
+    missing: usize,
+}
+
+#[cfg(any(feature = "programs", test))]
+impl Replies {
+    /// Also finds those within an array, such as the reply to `EXEC`. Returns `None` if a length is malformed.
+    pub fn errors(&mut self, mut bytes: &[u8]) -> Option<Vec<String>> {
+        let mut errors = Vec::new();
+        loop {
+            self.missing -= bytes.split_off(..self.missing.min(bytes.len()))?.len();
+            let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
+                self.line.extend(head(bytes));
+                return Some(errors);
+            };
+            self.line.extend(head(bytes.split_off(..=end)?));
+            let line = std::mem::take(&mut self.line);
+            if let [b'$' | b'!' | b'=', digits @ ..] = line.trim_ascii_end()
+                && digits != b"-1"
+            {
+                self.missing =
+                    str::from_utf8(digits).ok()?.parse::<usize>().ok()?.checked_add(2)?;
+            }
+            if let [b'-' | b'!', text @ ..] = line.trim_ascii_end() {
+                errors.push(String::from_utf8_lossy(text).into_owned());
+            }
+        }
+    }
 }
 
 impl Connection {
@@ -44,11 +83,14 @@ fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<Decod
     let [opening, closing] = if sender == Sender::Client { ["", ""] } else { ["[", "]"] };
     // The values of this command or reply so far.
     let mut earlier = Vec::new();
+    // Where each command or reply starts in the text.
+    let mut starts = Vec::new();
     while !bytes.is_empty() && text.len() <= TEXT_MAX {
         let Some((item, size)) = next_item(bytes) else {
             text += if text.is_empty() { return None } else { "…" };
             break;
         };
+        starts.extend(open.is_empty().then_some(text.len()));
         let is_string = matches!(bytes, [b'$', digit, ..] if digit.is_ascii_digit());
         bytes = &bytes[size..];
         match item {
@@ -73,13 +115,16 @@ fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<Decod
         }
         text += if open.is_empty() { "; " } else { " " };
     }
+    starts.push(text.len());
+    let part = |&[start, end]: &[usize; 2]| shorten(text[start..end].trim_suffix("; "), TEXT_MAX);
+    let parts = Vec::from_iter(starts.array_windows().map(part));
     let text = shorten(text.trim_end_matches("; "), TEXT_MAX);
-    let is_setup = |command: &str| {
+    let is_setup = |command: &String| {
         let name = command.split(' ').next().unwrap_or_default();
         SETUP_COMMANDS.iter().any(|setup| setup.eq_ignore_ascii_case(name))
     };
-    let is_setup = sender == Sender::Client && text.split("; ").all(is_setup);
-    Some(Decoded { topic: text.clone(), text, is_setup, ..Decoded::default() })
+    let is_setup = sender == Sender::Client && parts.iter().all(is_setup);
+    Some(Decoded { topic: text.clone(), text, parts, is_setup, ..Decoded::default() })
 }
 
 /// Finds the arguments of `AUTH`, also within `HELLO` and `MIGRATE`, a password of `ACL SETUSER`, and a field's value.
@@ -122,4 +167,20 @@ fn next_item(bytes: &[u8]) -> Option<(Item, usize)> {
         }
     };
     Some((item, line.len()))
+}
+
+#[test]
+fn only_an_error_frame_is_an_error_wherever_the_writes_end() {
+    for (replies, expected) in [
+        (&b"$2\r\n-1\r\n:-5\r\n$-1\r\n*-1\r\n,-1.5\r\n"[..], &[][..]),
+        (b"$12\r\na\r\n-ERR no\r\n\r\n+OK\r\n", &[]),
+        (b"=8\r\ntxt:\r\n-x\r\n-LOADING wait\r\n", &["LOADING wait"]),
+        (b"*2\r\n+OK\r\n-WRONGTYPE no\r\n!3\r\nBAD\r\n", &["WRONGTYPE no", "3"]),
+    ] {
+        for size in 1..=replies.len() {
+            let mut state = Replies::default();
+            let errors = replies.chunks(size).flat_map(|it| state.errors(it).expect("valid"));
+            assert_eq!(Vec::from_iter(errors), expected, "{size}");
+        }
+    }
 }

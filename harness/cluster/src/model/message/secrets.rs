@@ -2,22 +2,14 @@
 //!
 //! It has no regular expressions: compiling one in the first run of a process would change that run's hash maps.
 
+use super::secret_names::{holds_secret, is_common_word, is_mentioned, is_secret_name};
 use super::shorten;
 
 pub(super) const HIDDEN: &str = "***";
-/// A field counts if its name contains one of these.
-const NAMES: [&str; 6] = ["authorization", "passwd", "password", "requirepass", "secret", "token"];
 /// A longer number is no counter, such as a fencing token, that a reader has to see.
 const COUNTER_DIGITS: usize = 5;
 /// What follows the cut of a line can show that its end is a password.
 const LOOKAHEAD: usize = 200;
-
-/// Returns whether a text has the name of a secret field.
-pub(super) fn is_mentioned(text: &[u8]) -> bool {
-    let has =
-        |name: &str| text.windows(name.len()).any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
-    NAMES.into_iter().any(has)
-}
 
 /// Returns whether a value of a secret field can be shown anyway.
 pub(super) fn is_harmless(value: &[u8]) -> bool {
@@ -31,67 +23,114 @@ pub(crate) fn show(text: &str, length: usize) -> String {
 }
 
 /// Replaces the credentials in a text by `***`.
-#[cfg_attr(not(feature = "images"), expect(unreachable_pub, reason = "only the command needs it"))]
-pub fn hide(text: &str) -> String {
+pub(crate) fn hide(text: &str) -> String {
     String::from_utf8(hide_bytes(text.as_bytes())).expect("it cuts only beside ASCII")
 }
 
-/// Replaces the values of secret fields, SQL's strings after their names, and the passwords of URLs and of `AUTH`.
+/// Replaces what [`find`] finds.
 pub(crate) fn hide_bytes(text: &[u8]) -> Vec<u8> {
-    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-".contains(byte);
-    let (mut shown, mut rest, mut has_name) = (Vec::new(), text, false);
-    while let Some(first) = rest.first() {
-        let word = &rest[..rest.iter().position(|byte| !is_letter(byte)).unwrap_or(rest.len())];
-        let opens = *first == b'\'' && shown.last().is_some_and(|byte| b" (,=E".contains(byte));
-        let secret = if is_mentioned(word) {
-            has_name = true;
-            field_value(rest, word)
-        } else if word.eq_ignore_ascii_case(b"AUTH")
-            && shown.is_empty()
-            && rest[4..].starts_with(b" ")
-        {
-            Some(5..end_of(rest, 5, b"\r\n"))
-        } else if has_name && opens {
-            Some(1..end_of_string(rest, 0))
-        } else {
-            url_password(rest)
-        };
-        let (kept, end) = secret.as_ref().map_or((word.len().max(1), 0), |it| (it.start, it.end));
-        shown.extend(&rest[..kept]);
-        if secret.is_some() {
-            shown.extend(HIDDEN.as_bytes());
-        }
-        rest = &rest[kept.max(end)..];
-        // A closing quote opens nothing.
-        if let (Some(_), [b'\'', later @ ..]) = (secret, rest) {
-            shown.push(b'\'');
-            rest = later;
-        }
+    let (mut shown, mut end) = (Vec::new(), 0);
+    for Found { value, .. } in find(text) {
+        shown.extend(&text[end..value.start]);
+        shown.extend(HIDDEN.as_bytes());
+        end = value.end;
     }
+    shown.extend(&text[end..]);
     shown
 }
 
 type Span = std::ops::Range<usize>;
 
-/// Finds the value in `name=value`, `name: value` or `"name": "value"`.
-fn field_value(text: &[u8], name: &[u8]) -> Option<Span> {
+/// A credential in a text.
+pub(super) struct Found {
+    /// The start of the words that give it away.
+    pub label: usize,
+    pub value: Span,
+}
+
+/// Finds the values of secret fields and options, SQL's strings after their names, and the passwords of URLs and of `AUTH`.
+pub(super) fn find(text: &[u8]) -> Vec<Found> {
+    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-".contains(byte);
+    let (mut found, mut at, mut has_name) = (Vec::new(), 0, false);
+    while let rest @ [first, ..] = &text[at..] {
+        let word = &rest[..rest.iter().position(|byte| !is_letter(byte)).unwrap_or(rest.len())];
+        let before = text[..at].last().copied();
+        has_name |= is_mentioned(word);
+        let value = if word.eq_ignore_ascii_case(b"AUTH") && at == 0 && rest[4..].starts_with(b" ")
+        {
+            Some(5..end_of(rest, 5, b"\r\n"))
+        } else if !word.is_empty() {
+            field_value(rest, word, before).or_else(|| option_value(rest, word))
+        } else if has_name && *first == b'\'' && before.is_some_and(|it| b" (,=E".contains(&it)) {
+            Some(1..end_of_string(rest, 0))
+        } else {
+            url_password(rest)
+        };
+        let Some(Span { start, end }) = value else {
+            at += word.len().max(1);
+            continue;
+        };
+        found.push(Found { label: at, value: at + start..at + end });
+        // A closing quote opens nothing.
+        at += end + usize::from(rest[end..].starts_with(b"'"));
+    }
+    found
+}
+
+/// Finds the value in `name=value`, `name: value` or `"name": "value"`. `before` is the byte in front of the name.
+fn field_value(text: &[u8], name: &[u8], before: Option<u8>) -> Option<Span> {
     let skip =
         |from, bytes: &[u8]| from + text[from..].iter().take_while(|it| bytes.contains(it)).count();
     let separator = skip(name.len(), b"\"'\\] ");
-    let is_field =
-        matches!(text[separator..], [b'=' | b':', ..]) && !text[separator..].starts_with(b"::");
+    let is_field = match text[separator..] {
+        [b':', b':', ..] => false,
+        [b'=', ..] if name.eq_ignore_ascii_case(b"key") => matches!(before, Some(b'?' | b'&')),
+        [b'=', ..] => is_secret_name(name) || separator == name.len() && is_common_word(name),
+        [b':', ..] => is_secret_name(name),
+        _ => false,
+    };
     let start = skip(is_field.then_some(separator + 1)?, b"> \\");
+    let lowercase = name.to_ascii_lowercase();
     let value = match text.get(start)? {
         b'"' | b'\'' => start + 1..end_of_string(text, start),
-        // A header's value has two words.
-        _ if name.to_ascii_lowercase().ends_with(b"authorization") => {
+        // These headers have several words.
+        _ if lowercase.ends_with(b"authorization") || lowercase.ends_with(b"cookie") => {
             start..end_of(text, start, b"\r\n")
         }
         _ => start..end_of(text, start, b" \t\r\n\0&,;)}"),
     };
-    let is_password = name.windows(4).any(|it| it.eq_ignore_ascii_case(b"pass"));
+    let is_password = lowercase.windows(4).any(|it| it == b"pass");
     let is_number = text.get(value.start).is_some_and(u8::is_ascii_digit);
     (is_password && is_number || !is_harmless(&text[value.clone()])).then_some(value)
+}
+
+/// Finds the password in `--password X` and in `-u USER:X`.
+fn option_value(text: &[u8], option: &[u8]) -> Option<Span> {
+    let start = option.len() + 1;
+    let value = match text[option.len()..] {
+        _ if !option.starts_with(b"-") => return None,
+        [b' ', b'"' | b'\'', ..] => start + 1..end_of_string(text, start),
+        [b' ' | b'=', first, ..] if first != b'-' => start..end_of(text, start, b" \t\r\n\0"),
+        _ => return None,
+    };
+    Some(value.start + secret_part(option, &text[value.clone()])?..value.end)
+}
+
+/// Returns where the secret starts in the value of an option, if it has one.
+pub(super) fn secret_part(option: &[u8], value: &[u8]) -> Option<usize> {
+    let start = match option {
+        b"-u" | b"--user" | b"--proxy-user" => {
+            let start = value.iter().position(|byte| *byte == b':')? + 1;
+            // Docker's `-u` takes the numbers of a user and a group.
+            value[..start - 1].iter().any(|it| !it.is_ascii_digit()).then_some(start)?
+        }
+        [b'-', name @ ..] if !name.contains(&b'=') => {
+            let name = name.strip_prefix(b"-").unwrap_or(name);
+            (holds_secret(name) || is_common_word(name)).then_some(0)?
+        }
+        _ => return None,
+    };
+    (start < value.len()).then_some(start)
 }
 
 /// `text` starts at the `://` of a URL, if at all.
@@ -134,6 +173,17 @@ fn credentials_are_hidden_and_all_else_stays() {
         ("Authorization: Bearer x\r\nHost: a", "Authorization: ***\r\nHost: a"),
         ("to redis://:p@ss@db:6379/0", "to redis://:***@db:6379/0"),
         ("AUTH default café\r\nPING", "AUTH ***\r\nPING"),
+        (
+            "GET /a?api_key=x&key=y&X-Amz-Signature=z&n=b",
+            "GET /a?api_key=***&key=***&X-Amz-Signature=***&n=b",
+        ),
+        ("Cookie: a=b; c=d\r\nX-API-Key: k\r\n", "Cookie: ***\r\nX-API-Key: ***\r\n"),
+        ("DB_PASS=1 STRIPE_KEY=x session=y run", "DB_PASS=*** STRIPE_KEY=*** session=*** run"),
+        ("+ curl -u ann:x --user 'bo:y z' url", "+ curl -u ann:*** --user 'bo:***' url"),
+        (
+            "cli --password x --api-key=y -token z go",
+            "cli --password *** --api-key=*** -token *** go",
+        ),
     ] {
         assert_eq!(hide(text), expected);
     }
@@ -144,6 +194,11 @@ fn credentials_are_hidden_and_all_else_stays() {
         "password authentication failed, and the token can't be read",
         "app::token::verify",
         "auth",
+        "--- PASS: TestOrder (0.01s)",
+        "auth-service: listening",
+        "Idempotency-Key: abc; duplicate key=tea",
+        "docker run -u 1000:1000 --password-file /a --token --verbose",
+        "python -u api.py",
     ] {
         assert_eq!(hide(text), text);
     }

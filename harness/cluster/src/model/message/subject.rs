@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::replaceable::skip_comments;
 use super::secrets::show;
+use super::sql::{calls_procedure, statements};
 use super::{Decoded, Decoder, head, hide_bytes, readable_text, stable_words};
 
 const NAME_MAX: usize = 80;
@@ -68,11 +68,11 @@ impl Decoder {
         };
         match (self, decoded) {
             (_, Some(Decoded { is_setup: true, .. })) => Turn::Setup,
-            (Decoder::Postgres(_), Some(Decoded { topic, .. })) => {
-                sql(topic, self.is_in_transaction())
+            (Decoder::Postgres(_), Some(Decoded { parts, .. })) => {
+                sql(parts, self.is_in_transaction())
             }
-            (Decoder::Redis(_), Some(Decoded { topic, .. })) => {
-                let commands = Vec::from_iter(topic.split("; ").map(redis_command));
+            (Decoder::Redis(_), Some(Decoded { parts, .. })) => {
+                let commands = Vec::from_iter(parts.iter().map(|it| redis_command(it)));
                 let names = Vec::from_iter(commands.iter().map(|(name, _)| name.as_str()));
                 request(&names.join("; "), true, commands.iter().any(|(_, writes)| *writes))
             }
@@ -86,31 +86,30 @@ impl Decoder {
     }
 }
 
-fn sql(text: &str, is_in_transaction: bool) -> Turn {
+fn sql(queries: &[String], is_in_transaction: bool) -> Turn {
     let verb = |statement: &str| {
         let word = statement.split(|letter: char| !letter.is_alphabetic()).next();
         word.unwrap_or_default().to_lowercase()
     };
-    let all = text.split(';').map(|it| skip_comments(it).trim());
+    let all = queries.iter().flat_map(|query| statements(query));
     let (mut statements, mut is_open, mut commits) = (Vec::new(), is_in_transaction, false);
     for statement in all {
-        match &*verb(statement) {
+        match &*verb(&statement) {
             "commit" | "end" => commits = true,
             "begin" | "start" => is_open = true,
             verb if SESSION_WORDS.contains(&verb) => {}
             _ => statements.push(statement),
         }
     }
-    let writes = statements.iter().any(|it| !READING_WORDS.contains(&&*verb(it)));
+    let writes =
+        statements.iter().any(|it| !READING_WORDS.contains(&&*verb(it)) || calls_procedure(it));
     let effect = match () {
         () if statements.is_empty() => return if commits { Turn::Commit } else { Turn::Setup },
         () if commits || (writes && !is_open) => Effect::Commit,
         () if writes => Effect::Pending,
         () => Effect::None,
     };
-    let text = statements.join("; ");
-    let without_strings = Vec::from_iter(text.split('\'').step_by(2)).join("*");
-    let name = show(&without_ids(&without_strings), NAME_MAX);
+    let name = show(&without_ids(&statements.join("; ")), NAME_MAX);
     Turn::Request(Subject { name, is_statement: true, effect })
 }
 
@@ -176,9 +175,11 @@ fn statement_commits_unless_a_transaction_is_open() {
         ("delete from t", true, request("delete from t", Effect::Pending)),
         ("BEGIN; /* app */ delete from t", false, request("delete from t", Effect::Pending)),
         ("select a from t", true, request("select a from t", Effect::None)),
+        ("select pay(1)", false, request("select pay(*)", Effect::Commit)),
+        ("select 'a; commit'", true, request("select *", Effect::None)),
         ("COMMIT", true, Turn::Commit),
         ("BEGIN; SET a = 1;", false, Turn::Setup),
     ] {
-        assert_eq!(sql(text, is_open), turn, "{text}");
+        assert_eq!(sql(&[text.to_owned()], is_open), turn, "{text}");
     }
 }

@@ -1,22 +1,32 @@
 //! A search for the command `anatomy search`. Its process has no other work, so it forks the runs itself.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use harness_env::Lock;
+use serde::Serialize;
 
+use super::coverage::State;
+use super::finding::{Finding, Kind};
 use super::isolation::Subject;
 use super::pool::Pool;
 use super::stages::{self, Outcome, Task};
-use super::summary::{Finding, Kind};
-use super::trial::{Executor, Status};
+use super::summary::{Coverage, Search};
+use super::trial::{Executor, INTERRUPTED, Status};
 use crate::model::config::Config;
+use crate::model::message::Secrets;
+use crate::model::place::PlaceKind;
 use crate::model::schedule::Schedule;
+use crate::model::symptom::Symptom;
+use crate::model::wording::Wording;
+use crate::runner::activity;
 use crate::runner::settings::Shard;
 use crate::state::directory::{Directory, PARENT};
 
 /// The settings that a test takes from its variables.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Options {
     /// The number of parallel runs.
     pub jobs: usize,
@@ -26,6 +36,37 @@ pub struct Options {
     pub seed: Option<u64>,
     /// The directory for logs, files and packets.
     pub artifacts: Option<PathBuf>,
+    /// The names of the settings in messages.
+    pub wording: &'static dyn Wording,
+    /// Those that no program has among its words or variables.
+    pub secrets: Secrets,
+}
+
+/// The directory of the command's searches. It is removed when this is dropped.
+#[derive(Debug)]
+pub struct Workspace {
+    path: PathBuf,
+    _directory: Directory,
+}
+
+impl Workspace {
+    /// Creates it.
+    ///
+    /// # Errors
+    /// The temporary directory cannot be written.
+    pub fn new() -> io::Result<Self> {
+        let directory = Directory::default();
+        let path = directory.create("")?;
+        *PARENT.lock() = Some(path.clone());
+        activity::keep_in(&path);
+        Ok(Workspace { path, _directory: directory })
+    }
+
+    /// Returns a function that says what slow work is under way, as the end of a line of progress.
+    pub fn activity(&self) -> impl Fn() -> String + Send + use<> {
+        let path = self.path.clone();
+        move || activity::read(&path)
+    }
 }
 
 /// The user's side of such a search.
@@ -42,21 +83,36 @@ pub trait Front: Sync {
     fn finding(&self, report: Report) -> bool;
 }
 
-/// A failure of a search.
+/// What a failure of a search means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Meaning {
+    /// A schedule of the search has caused it.
+    Found,
+    /// A given schedule has failed.
+    Pinned,
+    /// The search can say nothing.
+    Inconclusive,
+    /// A program or a run cannot even start.
+    CannotStart,
+}
+
+/// A failure of a search. Its texts have no secrets, except for the last two.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Whether a fault has caused it. Otherwise the search could say nothing.
-    pub is_finding: bool,
-    /// Whether a given schedule has failed.
-    pub is_pinned: bool,
+    /// What it means.
+    pub meaning: Meaning,
     /// The reason.
     pub message: String,
     /// The words of the reason that do not vary between runs.
-    pub symptom: String,
+    pub title: String,
     /// The minimal schedule.
     pub schedule: Schedule,
     /// The reason, the schedule, the timeline and the replay command.
     pub text: String,
+    /// The title, for comparisons.
+    pub unmasked_title: String,
+    /// The reason, for comparisons.
+    pub unmasked_message: String,
 }
 
 /// The result of such a search.
@@ -68,6 +124,8 @@ pub struct Searched {
     pub excused: usize,
     /// What was tried, as indented lines.
     pub coverage: String,
+    /// The same for other programs.
+    pub tried: Tried,
     /// The failure that has ended it, unless [`Front::finding`] has got that.
     pub failure: Option<Report>,
     /// What is not simulated faithfully.
@@ -76,34 +134,87 @@ pub struct Searched {
     pub output: String,
 }
 
+/// What a search has tried. `docs/search.md` documents these keys of the command's result.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Tried {
+    places: Vec<TriedPlace>,
+    schedules: BTreeMap<&'static str, Coverage>,
+    excuses: BTreeMap<String, usize>,
+    excused_checks: BTreeMap<String, usize>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct TriedPlace {
+    kind: PlaceKind,
+    name: String,
+    state: State,
+}
+
+impl Tried {
+    fn new(summary: &Search, secrets: &Secrets) -> Self {
+        let (Search { singles, pairs, triples, stalls, dates, .. }, suite) =
+            (summary, &summary.tally.suite);
+        let places = summary.places.states(suite);
+        let mask = |counts: &BTreeMap<String, usize>| {
+            counts.iter().map(|(text, runs)| (secrets.mask(text), *runs)).collect()
+        };
+        let schedules = [
+            ("singles", singles),
+            ("pairs", pairs),
+            ("triples", triples),
+            ("stalls", stalls),
+            ("dates", dates),
+        ];
+        Tried {
+            places: places
+                .map(|(place, state)| TriedPlace {
+                    kind: place.kind,
+                    name: secrets.mask(&place.name),
+                    state,
+                })
+                .collect(),
+            schedules: schedules.map(|(name, coverage)| (name, *coverage)).into(),
+            excuses: mask(&suite.excuses),
+            excused_checks: mask(&suite.excused_checks),
+        }
+    }
+}
+
 pub(crate) fn search(
     config: &Config,
     subject: &Subject<'_>,
-    options: &Options,
+    (workspace, options): (&Workspace, &Options),
     front: &dyn Front,
-) -> io::Result<Searched> {
-    let temporary = Directory::default();
-    let directory = temporary.create("")?;
-    *PARENT.lock() = Some(directory.clone());
+) -> Searched {
     let shard =
         options.shard.filter(|(_, count)| *count > 1).map(|(index, count)| Shard { index, count });
     let seed = config.schedule.as_ref().map_or(options.seed, |pin| pin.seed);
     let task = Task { shard, ..Task::new(config, seed.unwrap_or(config.seed)) };
     let report = |finding: &Finding| {
         let line = finding.schedule.one_line();
-        let failure =
-            finding.clone().into_failure(config.seed, &front.pin(&line), &front.replay(&line));
+        let failure = finding.clone().into_failure(config, &front.pin(&line), &front.replay(&line));
+        let meaning = match finding.kind {
+            _ if finding.reason.cannot_start => Meaning::CannotStart,
+            Kind::Found { .. } | Kind::NotShrunk { .. } => Meaning::Found,
+            Kind::Pinned => Meaning::Pinned,
+            Kind::Baseline | Kind::Unusable => Meaning::Inconclusive,
+        };
         Report {
-            is_finding: !matches!(finding.kind, Kind::Baseline | Kind::Unusable),
-            is_pinned: matches!(finding.kind, Kind::Pinned),
-            symptom: finding.symptom(),
+            meaning,
+            title: finding.title.clone(),
             text: failure.to_string(),
-            message: failure.message,
+            message: if meaning == Meaning::CannotStart {
+                finding.message.clone()
+            } else {
+                failure.message
+            },
             schedule: finding.schedule.clone(),
+            unmasked_title: Symptom::of(&finding.reason).title,
+            unmasked_message: finding.reason.message.clone(),
         }
     };
     (subject.warm_up)();
-    let pool = Lock::new(Pool::new(&directory, task.warm_starts, options.jobs));
+    let pool = Lock::new(Pool::new(&workspace.path, task.warm_starts, options.jobs));
     let (show_status, on_finding) =
         (&|status| front.status(status), &|finding: &Finding| front.finding(report(finding)));
     let executor = Executor {
@@ -114,24 +225,24 @@ pub(crate) fn search(
             front.failure(run, message.lines().next().unwrap_or_default(), &schedule.one_line());
         },
         on_finding,
-        recovery: Lock::default(),
+        memory: Lock::default(),
     };
-    let Outcome { summary, findings, warnings, output, .. } = stages::search(&task, &executor);
+    let Outcome { mut summary, findings, warnings, output, .. } = stages::search(&task, &executor);
     let failure = findings
         .last()
         .filter(|it| !matches!(it.kind, Kind::Found { .. } | Kind::NotShrunk { .. }));
-    drop(executor);
-    *PARENT.lock() = None;
-    Ok(Searched {
+    summary.is_out_of_time &= !INTERRUPTED.load(Ordering::Relaxed);
+    let coverage = match summary.is_pinned {
+        true => summary.tally.describe(),
+        false => summary.describe_coverage(config.wording),
+    };
+    Searched {
         runs: summary.runs,
         excused: summary.tally.suite.excused(),
-        coverage: if summary.is_pinned {
-            summary.tally.describe()
-        } else {
-            summary.describe_coverage()
-        },
+        coverage: config.secrets.mask(&coverage),
+        tried: Tried::new(&summary, &config.secrets),
         failure: failure.map(report),
         warnings,
-        output,
-    })
+        output: config.secrets.mask(&output),
+    }
 }

@@ -17,15 +17,16 @@ use harness_sim::fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::finding::{Finding, Kind};
 use super::pool::Pool;
 use super::process::tail;
 use super::progress::with_progress;
 use super::replay::{Replay, pin_line};
 use super::stages::{self, Outcome, Task};
-use super::summary::{Finding, Kind};
 use super::trial::{Executor, Run, Status};
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
+use crate::runner::activity;
 use crate::runner::settings::{jobs, test_name};
 use crate::runner::terminal::{print_uncaptured, print_warnings};
 use crate::search::shared::origin::Order;
@@ -151,7 +152,7 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
         show_status,
         on_failure,
         on_finding,
-        recovery: Lock::default(),
+        memory: Lock::default(),
     };
     stages::search(task, &executor)
 }
@@ -166,7 +167,7 @@ fn search_on_threads(task: &Task, subject: &Subject<'_>) -> Outcome {
         pool: None,
         show_status: &|new| *status.lock() = new.text,
         on_finding: &|finding| announce(task, finding, |text| print_uncaptured(text.trim_end())),
-        recovery: Lock::default(),
+        memory: Lock::default(),
     };
     with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
 }
@@ -255,7 +256,9 @@ fn ask_worker(test: &str, identity: String) -> io::Result<Response> {
             worker.kill()?;
         }
     }
-    let read_status = || fs::read_to_string(directory.join(STATUS)).unwrap_or_default();
+    let read_status = || {
+        fs::read_to_string(directory.join(STATUS)).unwrap_or_default() + &activity::read(&directory)
+    };
     let status = with_progress(&read_status, || {
         loop {
             let status = worker.try_wait()?;
@@ -296,6 +299,7 @@ fn work(directory: &Path, identity: &str, search: impl FnOnce() -> Outcome) -> O
         Err("the test has started threads before it".to_owned())
     } else {
         *PARENT.lock() = Some(directory.to_owned());
+        activity::keep_in(directory);
         // Each fork would print what is still in the buffer.
         _ = io::stdout().flush();
         Ok(search())

@@ -5,7 +5,7 @@
 //! | `plan` | turns recorded points into schedules, most promising first |
 //! | `stages`, `shrink` | the search itself, and the schedule that it reports |
 //! | `shares`, `part` | the runs of each stage, and those of one shard |
-//! | `summary`, `coverage`, `progress`, `replay` | what it prints |
+//! | `summary`, `coverage`, `finding`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
 //! | `controls` | the runs that confirm or excuse the failure of a suite |
 //! | `command` | the same search for `anatomy search` |
@@ -15,6 +15,7 @@
 pub(crate) mod command;
 mod controls;
 mod coverage;
+mod finding;
 pub(crate) mod isolation;
 mod part;
 mod plan;
@@ -55,7 +56,7 @@ pub(crate) fn search(
     eprint!("{output}");
     let mut failures = findings.into_iter().map(|finding| {
         let (pin, command) = (pin_line(&finding.schedule), replay.command(&finding.schedule));
-        finding.into_failure(config.seed, &pin, &command)
+        finding.into_failure(config, &pin, &command)
     });
     let Some(mut failure) = failures.next() else {
         if task.pinned.is_none() {
@@ -73,7 +74,7 @@ pub(crate) fn search(
         *last += &format!(
             "\n\ndistinct failures in {} runs: {count}{}",
             summary.runs,
-            summary.describe_coverage()
+            summary.describe_coverage(config.wording)
         );
     }
     Err(failure)

@@ -177,7 +177,7 @@ impl Pool {
         let (indexes, endings): (Vec<_>, Vec<_>) =
             busy.filter_map(|(index, job)| Some((index, job.ending()?))).unzip();
         loop {
-            let ready = first_readable(&endings, deadline.next_look())?;
+            let ready = first_readable(&endings, Some(deadline.next_look()))?;
             if ready.is_some() || deadline.has_passed() {
                 return Ok(ready.map(|ready| indexes[ready]));
             }

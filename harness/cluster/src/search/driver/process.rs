@@ -60,7 +60,7 @@ impl Process {
                     if self.journal.exists() { tail(&self.journal)? } else { String::new() };
                 Trial::crashed(status, &tail(&self.output)?, &journal)
             }
-            bytes => serde_json::from_slice(&bytes?)?,
+            bytes => parse(&bytes?)?,
         };
         if needs_output {
             trial.output = tail(&self.output)?;
@@ -70,7 +70,7 @@ impl Process {
 
     /// Returns the result that a copy of the process has left, and clears the files for the next copy.
     pub fn take_result(&self) -> io::Result<Trial> {
-        let trial = serde_json::from_slice(&fs::read(&self.result)?)?;
+        let trial = parse(&fs::read(&self.result)?)?;
         remove(&self.result)?;
         File::create(&self.output)?;
         Ok(trial)
@@ -82,6 +82,11 @@ impl Drop for Process {
         self.process = None;
         _ = fs::remove_file(&self.group);
     }
+}
+
+fn parse(result: &[u8]) -> io::Result<Trial> {
+    serde_json::from_slice(result)
+        .map_err(|_| io::Error::other("a run could not write its whole result"))
 }
 
 fn remove(path: &Path) -> io::Result<()> {

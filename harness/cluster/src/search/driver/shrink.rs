@@ -221,6 +221,7 @@ impl Failing {
         if (0..pin.faults.len()).any(|index| anchor(&self.trial, index).is_some()) {
             let seed = Some(pin.seed.unwrap_or(task.seed).wrapping_add(1));
             let other = executor.run_one(&Schedule { seed, ..pin.clone() }, Detail::RESULT);
+            let other = other.unwrap_or_default();
             for (index, fault) in pin.faults.iter_mut().enumerate() {
                 if let Some(own) = anchor(&self.trial, index) {
                     own.apply(fault, anchor(&other, index).as_ref());

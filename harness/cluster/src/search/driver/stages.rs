@@ -3,6 +3,7 @@
 //! Each round is planned completely before it runs, so the result does not depend on the number of cores.
 
 mod failures;
+mod problem;
 mod rounds;
 mod stalls;
 
@@ -12,6 +13,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::problem::Problem;
+use super::controls::Controls;
+use super::finding::{Finding, Kind};
 use super::part::Part;
 use super::plan::{Passed, Terms, inputs, random};
 use super::shares::{
@@ -19,24 +23,22 @@ use super::shares::{
     share,
 };
 use super::shrink::Failing;
-use super::summary::{Finding, Kind, Search};
-use super::trial::{Deadline, Executor, Fingerprint, Status, Symptom, Trial, Verdict};
+use super::summary::Search;
+use super::trial::{Deadline, Executor, Fingerprint, Status, Trial, Verdict};
 use crate::model::config::{Config, Detail};
+use crate::model::kinds::Chaos;
+use crate::model::message::Secrets;
 use crate::model::observed::never_met;
-use crate::model::outcome::inconclusive;
+use crate::model::outcome::{Reason, inconclusive};
 use crate::model::place::Place;
 use crate::model::schedule::Schedule;
+use crate::model::suite::SuiteRun;
+use crate::model::symptom::Symptom;
+use crate::model::wording::Wording;
 use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
+use crate::search::shared::origin::Order;
 use crate::search::shared::trace::Trace;
-
-const NOTHING_INJECTED: &str = "the search injected no fault that had an effect. Call `sim.chaos(target, kinds)` \
-                                before the target does its work, and allow at least 2 runs";
-const NO_RIVALS: &str = "no thread could be stalled, because none has passed a point while its program had another thread or process";
-const OUT_OF_TIME: &str =
-    "the search was stopped early by `real_time_limit`, before a fault had an effect; raise it";
-const STUCK: &str = "a run got stuck after a fault had stopped a `spawn_blocking` job, which keeps its locks. \
-                     Run its host with `Program::function`";
 
 pub(super) struct Task {
     /// If set, only this schedule runs.
@@ -50,6 +52,8 @@ pub(super) struct Task {
     pub varies_dates: bool,
     pub keeps_going: bool,
     pub real_time_limit: Option<Duration>,
+    pub wording: &'static dyn Wording,
+    pub secrets: Secrets,
 }
 
 impl Task {
@@ -67,6 +71,8 @@ impl Task {
             varies_dates: config.start_date.is_none(),
             keeps_going: config.keeps_going,
             real_time_limit: config.real_time_limit,
+            wording: config.wording,
+            secrets: config.secrets.clone(),
         }
     }
 
@@ -99,7 +105,7 @@ struct Searcher<'a> {
     gaps: BTreeMap<Place, Option<u32>>,
     deadline: Deadline,
     /// The symptom of each failure so far, and the kinds of its minimal schedule.
-    known: Vec<(Symptom, BTreeSet<String>)>,
+    known: Vec<(Symptom, BTreeSet<Chaos>)>,
     has_injected: bool,
     /// The first inconclusive run. It is reported only if no run fails.
     inconclusive: Option<(String, Failing)>,
@@ -108,23 +114,29 @@ struct Searcher<'a> {
 pub(super) fn search(task: &Task, executor: &Executor<'_>) -> Outcome {
     let deadline = Deadline::after(task.real_time_limit);
     let mut outcome = search_before(deadline, task, executor);
-    let Some(obstacle) = executor.obstacle() else { return outcome };
-    // Each finding comes from a cold run, but a pass is only as good as the warm runs.
-    if obstacle.taints_results && outcome.summary.warm_runs > 0 && outcome.findings.is_empty() {
-        if deadline.has_passed() {
-            let message = inconclusive(&format!(
-                "the search has discarded its runs, because {}, and `real_time_limit` has left no time to repeat them; set ANATOMY_WARM=off",
-                obstacle.reason
-            ));
-            let (schedule, timeline) = (task.baseline.clone(), String::new());
-            outcome.findings.push(Finding { kind: Kind::Unusable, schedule, message, timeline });
-        } else {
-            outcome = search_before(deadline, task, executor);
+    let finding =
+        |reason| Finding::new(Kind::Unusable, task.baseline.clone(), reason, "", &task.secrets);
+    if let Some(obstacle) = executor.obstacle() {
+        // Each finding comes from a cold run, but a pass is only as good as the warm runs.
+        if obstacle.taints_results && outcome.summary.warm_runs > 0 && outcome.findings.is_empty() {
+            if deadline.has_passed() {
+                outcome
+                    .findings
+                    .push(finding(task.explain(Problem::Discarded(&obstacle.reason)).into()));
+            } else {
+                outcome = search_before(deadline, task, executor);
+            }
         }
+        // The number of jobs decides how many runs were warm before the obstacle.
+        outcome.summary.warm_runs = 0;
+        outcome.summary.obstacle = Some(obstacle.reason);
     }
-    // The number of jobs decides how many runs were warm before the obstacle.
-    outcome.summary.warm_runs = 0;
-    outcome.summary.obstacle = Some(obstacle.reason);
+    if let Some(error) = executor.memory.lock().breakdown.take() {
+        // Whatever has ended the search after that is only its consequence.
+        outcome.findings.retain(|finding| !matches!(finding.kind, Kind::Unusable));
+        let message = task.explain(Problem::Breakdown(error));
+        outcome.findings.push(finding(Reason { cannot_start: true, ..message.into() }));
+    }
     outcome
 }
 
@@ -148,46 +160,67 @@ fn search_before(deadline: Deadline, task: &Task, executor: &Executor<'_>) -> Ou
 }
 
 impl Searcher<'_> {
-    fn run_first(&mut self, detail: Detail) -> ControlFlow<(), Trial> {
-        let trial = self.run_in_time(detail)?;
+    fn count_first(&mut self, trial: &Trial) {
         self.outcome.fingerprint = trial.fingerprint();
-        self.count(self.task.first_schedule(), &trial);
-        Continue(trial)
+        self.count(self.task.first_schedule(), trial);
     }
 
-    /// Executes the first schedule, and ends the search if the time is up.
-    fn run_in_time(&mut self, detail: Detail) -> ControlFlow<(), Trial> {
-        let schedule = self.task.first_schedule();
+    /// Ends the search if the time is up.
+    fn run_in_time(&mut self, schedule: &Schedule, detail: Detail) -> ControlFlow<(), Trial> {
         let trial = self.executor.run_before(self.deadline, schedule, detail);
-        let failure = trial.is_none().then(|| inconclusive(OUT_OF_TIME));
+        let failure = trial.is_none().then(|| self.task.explain(Problem::OutOfTime));
         self.report(Kind::Unusable, schedule, failure, &Trial::default())?;
         Continue(trial.expect("its absence has ended the search"))
     }
 
     fn replay(&mut self) -> ControlFlow<()> {
         self.outcome.summary.is_pinned = true;
-        let schedule = self.task.first_schedule();
-        let mut trial = self.run_first(Detail { is_replay: true, ..Detail::REPORT })?;
+        let (task, detail) = (self.task, Detail { is_replay: true, ..Detail::REPORT });
+        let schedule = task.first_schedule();
+        let mut trial = self.run_in_time(schedule, detail)?;
+        // Most pins need no baseline, so they do not wait for one.
+        if trial.suite().is_some_and(SuiteRun::depends_on_baseline) {
+            let base = &Schedule { faults: Vec::new(), ..schedule.clone() };
+            let baseline = self.run_in_time(base, Detail::RESULT)?;
+            self.report(Kind::Baseline, base, baseline.reason().cloned(), &baseline)?;
+            if self.executor.learn_usual(&baseline) {
+                trial = self.run_in_time(schedule, detail)?;
+            }
+        }
+        self.count_first(&trial);
         self.outcome.output = std::mem::take(&mut trial.output);
-        let failure = trial.failure().map(str::to_owned).or(trial.trace.missing_item(schedule));
-        let failure = failure.or(trial.gap().map(str::to_owned));
+        self.report(Kind::Pinned, schedule, trial.reason().cloned(), &trial)?;
+        let failure =
+            trial.trace.missing_item(schedule, task.wording).or(trial.gap().map(str::to_owned));
         let failure = failure.or(self.outcome.summary.tally.no_success_in(schedule));
-        self.report(Kind::Pinned, schedule, failure, &trial)
+        self.report(Kind::Pinned, schedule, failure, &trial)?;
+        let excuse = trial.suite().and_then(SuiteRun::unjudged);
+        self.report(
+            Kind::Unusable,
+            schedule,
+            excuse.map(|it| task.explain(Problem::Excused(it))),
+            &trial,
+        )
     }
 
     fn explore(&mut self) -> ControlFlow<()> {
-        let base = &self.task.baseline;
-        self.outcome.summary.shard = self.task.shard;
-        let first = self.run_first(Detail { has_points: true, ..Detail::REPORT })?;
+        let (task, base) = (self.task, &self.task.baseline);
+        self.outcome.summary.shard = task.shard;
+        let first = self.run_in_time(base, Detail { has_points: true, ..Detail::REPORT })?;
+        self.count_first(&first);
         let has_inputs = !first.trace.observed.inputs.is_empty();
         if first.failure().is_some() && has_inputs {
             self.investigate(Failing { schedule: base.clone(), trial: first.clone() })?;
         } else {
-            self.report(Kind::Baseline, base, first.failure().map(str::to_owned), &first)?;
-            let again = self.run_in_time(Detail::RESULT)?;
+            self.report(Kind::Baseline, base, first.reason().cloned(), &first)?;
+            let again = self.run_in_time(base, Detail::RESULT)?;
             self.check_repeats(base, &first, &again)?;
             self.executor.set_baseline(base, &again);
         }
+        // Such a suite can still lead to a crash, so the search goes on.
+        let order = &Order::new(base, Detail::RESULT);
+        let controls = Controls { executor: self.executor, order, deadline: self.deadline };
+        let is_blind = first.suite().and_then(|run| controls.is_blind(run)) == Some(true);
         let is_cold = first.trace.beginning.is_some_and(|it| it.has_programs && it.has_inputs);
         let most = if is_cold { usize::MAX } else { FIRST_INPUTS };
         let drawn = if has_inputs { self.share_without_faults(COLD_INPUTS).min(most) } else { 0 };
@@ -215,21 +248,25 @@ impl Searcher<'_> {
             self.task.shard.is_some() && summary.singles.candidates > 0 && !summary.is_out_of_time;
         let harmless = (needs_faults && !self.has_injected && !is_shared).then(|| {
             match summary.is_out_of_time {
-                true => inconclusive(OUT_OF_TIME),
+                true => Problem::OutOfTime,
                 false
                     if first.trace.points.is_empty()
                         && first.trace.has_points()
                         && summary.stalls.candidates == 0 =>
                 {
-                    inconclusive(NO_RIVALS)
+                    Problem::NoRivals
                 }
-                false => format!("{NOTHING_INJECTED}{}", summary.describe_gaps()),
+                false => Problem::NothingInjected(summary),
             }
         });
+        let harmless = harmless.map(|problem| task.explain(problem));
         let unmet = summary.tally.unmet().filter(|_| self.task.shard.is_none()).map(never_met);
         // A pattern that matches nothing explains why no fault had an effect.
         let failure = if first.trace.is_narrowed { unmet.or(harmless) } else { harmless.or(unmet) };
-        let failure = summary.tally.no_success().or(failure);
+        let excuses =
+            summary.tally.suite.too_many_excuses(task.wording).map(|it| inconclusive(&it));
+        let failure = summary.tally.no_success().or(excuses).or(failure);
+        let failure = failure.or(is_blind.then(|| task.explain(Problem::Blind)));
         self.report(Kind::Unusable, base, failure, &first)
     }
 
@@ -351,7 +388,7 @@ impl Searcher<'_> {
     fn count(&mut self, schedule: &Schedule, trial: &Trial) {
         let gap = match &trial.verdict {
             Verdict::Inconclusive(gap) => Some(gap.clone()),
-            Verdict::Stuck(_) => Some(inconclusive(STUCK)),
+            Verdict::Stuck(_) => Some(self.task.explain(Problem::Stuck)),
             Verdict::Passed | Verdict::Failed(_) | Verdict::Crashed(_) => None,
         };
         if let Some(gap) = gap.filter(|_| self.inconclusive.is_none()) {

@@ -7,9 +7,9 @@ use std::ops::AddAssign;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::Places;
+use crate::model::kinds::Chaos;
 use crate::model::observed::Tally;
-use crate::model::outcome::Failure;
-use crate::model::schedule::Schedule;
+use crate::model::wording::{Library, Phrase, Wording};
 use crate::runner::settings::Shard;
 use crate::search::shared::trace::{Allowance, Counts};
 
@@ -91,13 +91,13 @@ impl Display for Search {
         if self.is_pinned {
             return f.write_str("the pinned schedule passed");
         }
-        write!(f, "no failure in {} runs{}", self.runs, self.describe_coverage())
+        write!(f, "no failure in {} runs{}", self.runs, self.describe_coverage(&Library))
     }
 }
 
 impl Search {
     /// Returns indented lines, each after a line break.
-    pub(super) fn describe_coverage(&self) -> String {
+    pub(super) fn describe_coverage(&self, wording: &dyn Wording) -> String {
         let Search { baseline, variations, singles, pairs, triples, random, .. } = self;
         let Counts { calls, points_without_repeats, .. } = baseline;
         let mut text = String::new();
@@ -108,7 +108,7 @@ impl Search {
             let Search { inputs, baselines, .. } = self;
             text += &format!("\n  different inputs: {inputs}; also with faults: {baselines}");
         }
-        text += &self.places.describe();
+        text += &self.places.describe(&self.tally.suite, wording);
         let has_only_stalls = singles.candidates == 0 && self.stalls.candidates > 0;
         if !has_only_stalls {
             text += &format!(
@@ -137,27 +137,29 @@ impl Search {
             let verified = if self.is_verified { ", each equal to its cold run" } else { "" };
             text += &format!("\n  warm starts: {}{verified}", self.warm_runs);
         }
-        text + &self.tally.describe() + &self.describe_gaps()
+        text + &self.tally.describe() + &self.describe_gaps(wording)
     }
 
     /// Like [`Self::describe_coverage`], for what a larger budget may not change.
-    pub(super) fn describe_gaps(&self) -> String {
+    pub(super) fn describe_gaps(&self, wording: &dyn Wording) -> String {
         let mut lines = Vec::new();
         if self.is_out_of_time {
-            lines.push("stopped early by `real_time_limit`".to_owned());
+            lines.push(format!("stopped early by {}", wording.say(Phrase::RealTimeLimit)));
         }
         let mut kinds = BTreeMap::<_, Vec<_>>::new();
         for allowance @ Allowance { target, kind } in &self.ineffective {
             let mark = if self.untried.contains(allowance) { " (not tried)" } else { "" };
-            kinds.entry(target).or_default().push(format!("{kind}{mark}"));
+            kinds.entry(target).or_default().push(format!("{}{mark}", wording.name(*kind)));
         }
-        for (target, kinds) in kinds {
+        for (target, mut kinds) in kinds {
+            kinds.sort();
             lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
         }
+        let kind = wording.name(Chaos::DatabaseError);
         let unreached = self.unreached.iter().take(STATEMENTS_SHOWN);
-        lines.extend(unreached.map(|sql| format!("left out: DatabaseError for {sql}")));
+        lines.extend(unreached.map(|sql| format!("left out: {kind} for {sql}")));
         if let more @ 1.. = self.unreached.len().saturating_sub(STATEMENTS_SHOWN) {
-            lines.push(format!("left out: DatabaseError for {more} more statements"));
+            lines.push(format!("left out: {kind} for {more} more statements"));
         }
         if let Some(first) = self.expired.first() {
             lines.push(format!(
@@ -173,106 +175,4 @@ impl Search {
         }
         lines.iter().map(|line| format!("\n  {line}")).collect()
     }
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Finding {
-    pub kind: Kind,
-    pub schedule: Schedule,
-    pub message: String,
-    pub timeline: String,
-}
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) enum Kind {
-    Baseline,
-    Found {
-        run: usize,
-    },
-    /// Like `Found`, but the schedule is not known to be minimal.
-    NotShrunk {
-        run: usize,
-        by: Limit,
-    },
-    Pinned,
-    /// The search cannot say anything about this test.
-    Unusable,
-}
-
-/// What has ended a shrinking.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) enum Limit {
-    Time,
-    Runs,
-}
-
-impl Finding {
-    #[cfg(feature = "images")]
-    pub fn symptom(&self) -> String {
-        super::trial::Symptom::of(&self.message.clone().into()).words
-    }
-
-    pub fn into_failure(self, default_seed: u64, pin: &str, replay: &str) -> Failure {
-        let Finding { kind, schedule, mut message, timeline } = self;
-        // The timeline starts with the values of the inputs.
-        let items =
-            Schedule { inputs: Default::default(), ..schedule.clone() }.items().join("\n  ");
-        let mut sections = Vec::new();
-        match kind {
-            Kind::Baseline => {
-                message.insert_str(0, "the baseline fails without any injected fault: ")
-            }
-            Kind::Pinned => sections.push(format!("schedule:\n  {items}\n")),
-            Kind::Unusable => {}
-            Kind::NotShrunk { run, by } => {
-                let limit = match by {
-                    Limit::Time => "`real_time_limit`",
-                    Limit::Runs => "its limit of runs",
-                };
-                sections.push(format!(
-                    "schedule (found in run {run}; {limit} stopped the shrinking):\n  {items}\n"
-                ));
-            }
-            Kind::Found { run } => {
-                let (count, note) = match schedule.fault_count() {
-                    0 => ("no faults".to_owned(), ""),
-                    1 => ("1 fault".to_owned(), ""),
-                    2 => ("2 faults".to_owned(), "neither fault fails alone\n"),
-                    count => {
-                        (format!("{count} faults"), "the test passes without any one of them\n")
-                    }
-                };
-                sections.push(format!(
-                    "minimal schedule ({count}, found in run {run}):\n  {items}\n{note}"
-                ));
-            }
-        }
-        let pin = match kind {
-            Kind::Found { .. } | Kind::NotShrunk { .. } => format!("{pin}\n"),
-            _ => String::new(),
-        };
-        sections.extend(Some(timeline).filter(|text| !text.is_empty()));
-        sections.push(format!("{pin}replay with: {replay}"));
-        let seed = schedule.seed.unwrap_or(default_seed);
-        Failure {
-            seed,
-            message,
-            schedule: Box::new(schedule),
-            details: sections.join("\n"),
-            others: Vec::new(),
-        }
-    }
-}
-
-#[test]
-fn schedule_is_not_called_minimal_if_time_ran_out() {
-    let finding = Finding {
-        kind: Kind::NotShrunk { run: 7, by: Limit::Time },
-        schedule: "kill a at the start of chaos, for 1s".parse().unwrap(),
-        message: "lost".to_owned(),
-        timeline: String::new(),
-    };
-    let report = finding.into_failure(0, "pin with", "").to_string();
-    assert!(report.contains("stopped the shrinking") && report.contains("pin with"), "{report}");
-    assert!(!report.contains("minimal schedule"), "{report}");
 }

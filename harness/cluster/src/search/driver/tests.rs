@@ -13,7 +13,6 @@ use crate::model::kinds::Action;
 use crate::model::observed::Drawn;
 use crate::model::schedule::{Call, Moment, Schedule};
 use crate::runner::settings::{Shard, WarmStarts};
-use crate::search::shared::durations::Durations;
 use crate::search::shared::origin::Order;
 use crate::search::shared::points::{Content, Point, Ranker};
 use crate::search::shared::trace::{Start, Trace};
@@ -61,18 +60,8 @@ fn run(schedule: &Schedule, calls: u32, has_input: bool) -> Trial {
 
 /// Returns the schedules with faults that a search has tried, and the number of its runs.
 fn tried(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<String>, usize) {
-    let task = Task {
-        pinned: None,
-        baseline: Schedule::default(),
-        seed: 0,
-        budget,
-        shard,
-        warm_starts: WarmStarts::Off,
-        durations: Durations::of(&Config::default()),
-        varies_dates: true,
-        keeps_going: false,
-        real_time_limit: None,
-    };
+    let task =
+        Task { budget, shard, warm_starts: WarmStarts::Off, ..Task::new(&Config::default(), 0) };
     let tried = Lock::new(BTreeSet::new());
     let run = &|Order { schedule, .. }: &Order| {
         let is_new = schedule.faults.is_empty() || tried.lock().insert(schedule.one_line());
@@ -85,7 +74,7 @@ fn tried(budget: usize, shard: Option<Shard>, test: (u32, bool)) -> (BTreeSet<St
         show_status: &drop,
         on_failure: &|_, _, _| (),
         on_finding: &|_| false,
-        recovery: Lock::default(),
+        memory: Lock::default(),
     };
     let outcome = search(&task, &executor);
     assert!(outcome.findings.is_empty());

@@ -9,12 +9,14 @@ use harness_env::Lock;
 use serde::{Deserialize, Serialize};
 
 use super::controls::Controls;
+use super::finding::Finding;
 use super::pool::{Obstacle, Pool};
-use super::summary::Finding;
 use crate::model::config::Detail;
+use crate::model::message::Secrets;
 use crate::model::outcome::{Reason, different_notes};
 use crate::model::schedule::Schedule;
-use crate::model::suite::{Guidance, Recovery, Role};
+use crate::model::suite::{Guidance, Role, Usual};
+use crate::model::symptom::Symptom;
 use crate::runner::stall::INCONCLUSIVE;
 use crate::runner::threads::run_until_failure;
 use crate::search::shared::origin::Order;
@@ -29,34 +31,25 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// It ends every search of this process, as its `real_time_limit` would.
 pub static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
+/// An interruption, or the end of `real_time_limit` if it has one. The runs that confirm a failure have none.
 #[derive(Clone, Copy, Default)]
-pub(super) enum Deadline {
-    /// The runs that confirm a failure are never stopped.
-    #[default]
-    Never,
-    /// An interruption, or the end of `real_time_limit` if there is one.
-    Stoppable(Option<Instant>),
-}
+pub(super) struct Deadline(Option<Instant>);
 
 #[expect(clippy::disallowed_methods, reason = "the user has asked for a limit in real time")]
 impl Deadline {
     pub fn after(limit: Option<Duration>) -> Self {
-        Deadline::Stoppable(limit.and_then(|limit| Instant::now().checked_add(limit)))
+        Deadline(limit.and_then(|limit| Instant::now().checked_add(limit)))
     }
 
     /// Returns how long to wait before it can have passed.
-    pub fn next_look(self) -> Option<Duration> {
-        let Deadline::Stoppable(end) = self else { return None };
-        let left = end.map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
-        Some(if INTERRUPTED.load(Ordering::Relaxed) {
-            Duration::ZERO
-        } else {
-            left.min(LOOK_INTERVAL)
-        })
+    pub fn next_look(self) -> Duration {
+        let left =
+            self.0.map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
+        if INTERRUPTED.load(Ordering::Relaxed) { Duration::ZERO } else { left.min(LOOK_INTERVAL) }
     }
 
     pub fn has_passed(self) -> bool {
-        self.next_look().is_some_and(|time| time.is_zero())
+        self.next_look().is_zero()
     }
 }
 
@@ -84,14 +77,6 @@ pub(crate) enum Verdict {
     Stuck(Reason),
 }
 
-/// What tells a failure from others.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Symptom {
-    /// The first words of its message, without what varies between runs.
-    pub words: String,
-    location: Option<String>,
-}
-
 /// Identifies the case that a run has tested.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Fingerprint {
@@ -110,6 +95,8 @@ pub(crate) struct Trial {
     pub timeline: String,
     pub warnings: Vec<String>,
     pub trace: Trace,
+    /// Those that its failure can quote.
+    pub secrets: Secrets,
     /// What a forked run has printed.
     pub output: String,
     /// Whether it has started from a snapshot.
@@ -124,6 +111,7 @@ impl Trial {
             eprintln!("{line}");
         }
         Trial {
+            secrets: if result.is_err() { transcript.secrets.clone() } else { Secrets::default() },
             verdict: match result {
                 Ok(_) => transcript.gap.clone().map_or(Verdict::Passed, Verdict::Inconclusive),
                 Err(reason) => Verdict::Failed(reason),
@@ -157,14 +145,18 @@ impl Trial {
         matches!(self.verdict, Verdict::Crashed(_) | Verdict::Stuck(_))
     }
 
-    /// Returns the message of a run that has not reached the end of its test.
-    pub fn failure(&self) -> Option<&str> {
+    /// Returns why a run has not reached the end of its test.
+    pub fn reason(&self) -> Option<&Reason> {
         match &self.verdict {
             Verdict::Passed | Verdict::Inconclusive(_) => None,
             Verdict::Failed(reason) | Verdict::Crashed(reason) | Verdict::Stuck(reason) => {
-                Some(&reason.message)
+                Some(reason)
             }
         }
+    }
+
+    pub fn failure(&self) -> Option<&str> {
+        Some(&self.reason()?.message)
     }
 
     /// Returns why its pass means nothing.
@@ -211,8 +203,15 @@ pub(super) struct Executor<'a> {
     pub on_failure: &'a (dyn Fn(usize, &Schedule, &str) + Sync),
     /// Takes a finding at once, because a CI job can be stopped before the search ends. Returns whether that goes on.
     pub on_finding: &'a (dyn Fn(&Finding) -> bool + Sync),
-    /// How a suite has run again in the baseline.
-    pub recovery: Lock<Recovery>,
+    pub memory: Lock<Memory>,
+}
+
+/// What an [`Executor`] has learnt from its runs.
+#[derive(Default)]
+pub(super) struct Memory {
+    usual: Usual,
+    /// Why it cannot execute runs. They then end as at a deadline.
+    pub breakdown: Option<std::io::Error>,
 }
 
 impl Executor<'_> {
@@ -227,19 +226,25 @@ impl Executor<'_> {
 
     /// See [`Pool::set_baseline`].
     pub fn set_baseline(&self, schedule: &Schedule, cold: &Trial) {
-        *self.recovery.lock() =
-            cold.trace.observed.suite.as_ref().map_or_default(|run| run.recovery);
+        self.learn_usual(cold);
         if let Some(pool) = &self.pool {
             pool.lock().set_baseline(schedule, cold);
         }
+    }
+
+    /// Tells all further runs what a suite does without faults. Returns whether that is news.
+    pub fn learn_usual(&self, baseline: &Trial) -> bool {
+        let usual = baseline.suite().map_or_default(Usual::of);
+        std::mem::replace(&mut self.memory.lock().usual, usual.clone()) != usual
     }
 
     pub fn obstacle(&self) -> Option<Obstacle> {
         self.pool.as_ref()?.lock().obstacle()
     }
 
-    pub fn run_one(&self, schedule: &Schedule, detail: Detail) -> Trial {
-        self.run_before(Deadline::default(), schedule, detail).expect("it has no deadline")
+    /// Returns `None` after an interruption.
+    pub fn run_one(&self, schedule: &Schedule, detail: Detail) -> Option<Trial> {
+        self.run_before(Deadline::default(), schedule, detail)
     }
 
     pub fn run_before(
@@ -268,7 +273,7 @@ impl Executor<'_> {
                 Role::Probe
             };
             Order {
-                guidance: Guidance { role, recovery: *self.recovery.lock() },
+                guidance: Guidance { role, usual: self.memory.lock().usual.clone() },
                 ..Order::new(schedule, detail)
             }
         };
@@ -299,9 +304,13 @@ impl Executor<'_> {
         deadline: Deadline,
         announce: &(dyn Fn(usize) + Sync),
     ) -> Vec<Trial> {
-        if let Some(pool) = &self.pool {
+        if self.memory.lock().breakdown.is_some() {
+            return Vec::new();
+        } else if let Some(pool) = &self.pool {
             let trials = pool.lock().run_until(self.run, orders, is_last, deadline, announce);
-            return trials.expect("cannot execute a run");
+            return trials
+                .map_err(|error| self.memory.lock().breakdown = Some(error))
+                .unwrap_or_default();
         }
         // Nothing can end a thread.
         let waiting = orders.iter().enumerate().take_while(|_| !deadline.has_passed());
@@ -311,34 +320,4 @@ impl Executor<'_> {
         };
         run_until_failure(waiting, run, is_last)
     }
-}
-
-impl Symptom {
-    pub fn of(Reason { message, location }: &Reason) -> Self {
-        let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
-        let is_value =
-            |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
-        let words =
-            Vec::from_iter(sentence.split_whitespace().filter(|word| !is_value(word))).join(" ");
-        Symptom { words, location: location.clone() }
-    }
-}
-
-#[test]
-fn failures_differ_by_words_and_location_but_not_by_values() {
-    let at = |message: &str, location: &str| {
-        Symptom::of(&Reason { message: message.to_owned(), location: Some(location.to_owned()) })
-    };
-    for (first, second, is_same) in [
-        ("late by 45.1s", "late by 500ms", true),
-        ("db-1 lost 9f3a-b", "db-2 lost c4de-f", true),
-        ("lost [\"a\"]", "lost []", true),
-        ("no key \"tea\"", "no key \"milk\"", true),
-        ("differ\n left: A\n right: B", "differ\n left: A\n right: C", true),
-        ("a peer failed (b.rs:1:2)", "a peer failed (b.rs:9:2)", true),
-        ("error: refused", "error: timed out", false),
-    ] {
-        assert_eq!(at(first, "a.rs:1:2") == at(second, "a.rs:1:2"), is_same, "{first}");
-    }
-    assert_ne!(at("lost", "a.rs:1:2"), at("lost", "a.rs:7:2"));
 }

@@ -96,5 +96,5 @@ impl Windows {
 }
 
 fn allowance(label: &str, kind: Chaos) -> Allowance {
-    Allowance { target: label.to_owned(), kind: format!("{kind:?}") }
+    Allowance { target: label.to_owned(), kind }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::message::{Decoded, contains, head, hide_bytes, stable_words};
 use crate::model::schedule::{Fault, Moment, WordsIn, fits_file_name};
+use crate::state::secrets;
 
 /// What tells the call at which a fault has started from the earlier ones of its kind.
 #[derive(Clone, Serialize, Deserialize)]
@@ -92,6 +93,8 @@ impl Words {
         let place = if message.executes { WordsIn::Sql } else { WordsIn::Bytes };
         let text = message.topic.as_ref().map_or(&message.head[..], String::as_bytes);
         let mut words = stable_words(&hide_bytes(text));
+        let shown = secrets().borrow().mask(&String::from_utf8_lossy(text));
+        words.retain(|word| shown.contains(word));
         // A topic can also have words of ours.
         words.retain(|word| message.has(place, word));
         let mask = |message: &Heard| {

@@ -10,9 +10,11 @@ use super::beginning::Beginning;
 use super::pins::Anchor;
 use super::points::Point;
 use super::stalls::{Rivals, Stalls};
+use crate::model::kinds::Chaos;
 use crate::model::observed::Observed;
 use crate::model::outcome::{Reason, Transcript};
 use crate::model::schedule::{Ending, Moment, Schedule};
+use crate::model::wording::{Phrase, Wording};
 
 /// Everything that remains of a run.
 pub(crate) struct Execution<T> {
@@ -26,7 +28,7 @@ pub(crate) struct Execution<T> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Allowance {
     pub target: String,
-    pub kind: String,
+    pub kind: Chaos,
 }
 
 /// A fault that has started.
@@ -115,32 +117,32 @@ impl Trace {
     }
 
     /// Returns the kinds of the faults that have started.
-    pub fn kinds(&self) -> BTreeSet<String> {
+    pub fn kinds(&self) -> BTreeSet<Chaos> {
         let allowances = self.starts.iter().flatten().flat_map(|start| &start.allowances);
-        allowances.map(|allowance| allowance.kind.clone()).collect()
+        allowances.map(|allowance| allowance.kind).collect()
     }
 
     /// Returns the error for a pinned input or fault that has not tested anything.
-    pub fn missing_item(&self, schedule: &Schedule) -> Option<String> {
+    pub fn missing_item(&self, schedule: &Schedule, wording: &dyn Wording) -> Option<String> {
+        let [not_allowed, remedy] =
+            [Phrase::NotAllowed, Phrase::ReplacePin].map(|it| wording.say(it));
         let is_drawn = |name: &str| self.observed.inputs.iter().any(|input| input.name == name);
         if let Some(name) = schedule.inputs.shrunk.keys().find(|name| !is_drawn(name)) {
-            return Some(format!(
-                "the test did not draw the pinned input {name:?}; search again without the schedule"
-            ));
+            return Some(format!("the test did not draw the pinned input {name:?}; {remedy}"));
         }
         if let Some(index) = self.starts.iter().position(Option::is_none) {
             let fault = &schedule.faults[index];
             return Some(format!(
                 "the pinned fault \"{fault}\" did not occur. A name is wrong, the test no longer reaches this \
-                 point, or no `chaos` call allows the fault there; search again without the schedule"
+                 point, or {not_allowed}; {remedy}"
             ));
         }
         let fault =
             &schedule.faults[self.starts.iter().flatten().position(|start| !start.has_effect)?];
         let cause = match fault.duration {
-            Duration::ZERO => "Add its duration, as in `, for 500ms`, or search again",
-            _ => "Search again",
+            Duration::ZERO => "add its duration, as in `, for 500ms`, or ",
+            _ => "",
         };
-        Some(format!("the pinned fault \"{fault}\" had no effect. {cause} without the schedule"))
+        Some(format!("the pinned fault \"{fault}\" had no effect; {cause}{remedy}"))
     }
 }

@@ -27,6 +27,10 @@ impl ProgramAssertions {
         }
     }
 
+    pub fn has_any(&self) -> bool {
+        self.0.borrow().all().next().is_some()
+    }
+
     /// Passes on those that some run has to meet.
     pub fn finish(&self) {
         let all = self.0.borrow();

@@ -27,9 +27,11 @@ use crate::hosts::user_code::user_code;
 use crate::hosts::variables::variables;
 use crate::model::error::Result;
 use crate::model::naming::process_label;
+use crate::model::outcome::Reason;
+use crate::state::disturbance::disturbance;
 use crate::state::observer::observer;
 use crate::state::report::{fail, fail_as_inconclusive};
-use crate::state::{self, config, world};
+use crate::state::{self, config, secrets, world};
 use harness_env::Env;
 
 const KUBECONFIG: &str = "/etc/anatomy/kubeconfig";
@@ -67,13 +69,17 @@ pub(super) async fn run(program: &Program, env: &Env, purpose: Purpose<'_>) -> R
         return Err("a program can only run inside `sim()`".into());
     }
     let unit = units().caller().ok_or("the test itself cannot run a program; use `sim.client`")?;
+    program.note_secrets();
     let execution = Execution { unit: &unit, program, purpose };
     match Driving::new(execution.run(env)).await {
         Ok(result) => result,
         Err(error) => {
             // After a kill, the driver sees errors that the program would not live to see.
             if !world().is_caller_dead() {
-                fail(format!("cannot run {}: {error}", execution.label()));
+                let message = format!("cannot run {}: {error}", execution.label());
+                secrets().borrow_mut().learn_text(&message);
+                let cannot_start = disturbance().borrow().first_start().is_none();
+                fail(Reason { cannot_start, ..message.into() });
             }
             pending().await
         }
@@ -211,6 +217,11 @@ impl Execution<'_> {
             }
             #[cfg(feature = "images")]
             Code::Image(contained, image) => {
+                for (name, value) in &image.variables {
+                    secrets()
+                        .borrow_mut()
+                        .learn_variable(&name.to_string_lossy(), &value.to_string_lossy());
+                }
                 contained.launch(image, &program.command, (machine, root), hostname)?
             }
         };
@@ -227,6 +238,7 @@ impl Execution<'_> {
         let mut zone = program.command.variable("TZ").map(|it| it.to_string_lossy().into_owned());
         for (name, value) in variables().of(unit) {
             zone = if name == "TZ" { Some(value.clone()) } else { zone };
+            secrets().borrow_mut().learn_variable(&name, &value);
             launch.env(name, value);
         }
         zone.into_iter().for_each(|zone| observer().note_zone(zone.trim_prefix(":")));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::Fuse;
 use harness_env::host::BoxFuture;
-use harness_programs::{Cause, Crash, Ending, Owner, ansi};
+use harness_programs::{Cause, Crash, Ending, Log, Owner, ansi};
 use harness_vtime::{Child, Clock, Exit, Incident, Interface, Rest};
 use send_wrapper::SendWrapper;
 
@@ -20,11 +20,12 @@ use crate::hosts::disk_errors::DiskErrors;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
-use crate::model::error::Result;
+use crate::model::error::{Error, Result};
 use crate::model::outcome::Reason;
 use crate::state::disturbance::disturbance;
 use crate::state::observer::observer;
 use crate::state::report::{fail, fail_as_inconclusive, report};
+use crate::state::secrets;
 
 pub(super) struct Policy<'a> {
     /// The host or pod.
@@ -71,11 +72,14 @@ impl<'a> Policy<'a> {
     pub fn conclude(&mut self, ending: Ending) -> Result<Vec<u8>> {
         let Ending { exit, is_asked, has_orphans, .. } = ending;
         let name = &self.program.command.name;
+        if !ending.is_success() {
+            note_secrets(&ending.log);
+        }
         if self.is_suite() {
-            return if ending.is_success() {
-                Ok(Vec::new())
-            } else {
-                Err(ending.describe_failed_tests(name).into())
+            let failure = || Error::from(ending.describe_failed_tests(name));
+            return match ending.is_success() {
+                true => Ok(Vec::new()),
+                false => Err(failure().with_names(ending.further_failed_tests())),
             };
         }
         let error = format!("{name} has ended with {exit}{}", ending.log.after_printing());
@@ -129,7 +133,8 @@ impl<'a> Policy<'a> {
             Cause::Panic(_) | Cause::Exception(_) => crash.describe(&self.owner),
             _ => format!("{}: {}", self.owner, crash.describe(&self.program.command.name)),
         };
-        fail(Reason { message, location: crash.cause.location().map(str::to_owned) });
+        note_secrets(&crash.log);
+        fail(Reason { location: crash.cause.location().map(str::to_owned), ..message.into() });
     }
 
     /// A PID that a command has read from the server's files means another process in its own container.
@@ -161,6 +166,11 @@ impl<'a> Policy<'a> {
             ));
         }
     }
+}
+
+/// A message can quote any of these lines.
+fn note_secrets(log: &Log) {
+    log.lines().for_each(|line| secrets().borrow_mut().learn_text(&line.text));
 }
 
 impl Owner for Policy<'_> {

@@ -8,6 +8,7 @@ use harness_programs::{Spec, own_path};
 use super::postgres_setup::{self, Setup, Step};
 use super::recipe::{Recipe, Server};
 use super::{Program, percent_encode};
+use crate::model::wording::{Library, Wording};
 
 const NOT_INSTALLED: &str = "PostgreSQL is not installed; install the Debian package `postgresql`, \
                              or put the directory with `initdb` and `postgres` on the PATH";
@@ -68,6 +69,7 @@ pub struct Postgres {
     settings: BTreeMap<String, String>,
     steps: Vec<Step>,
     primary: Option<String>,
+    wording: &'static dyn Wording,
 }
 
 impl Default for Postgres {
@@ -78,6 +80,7 @@ impl Default for Postgres {
             settings: DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             steps: Vec::new(),
             primary: None,
+            wording: &Library,
         }
     }
 }
@@ -153,16 +156,22 @@ impl Postgres {
 
     /// Returns the URL of the database when the server runs on `host`.
     pub fn url(&self, host: &str) -> String {
-        self.url_at(host, self.port())
+        self.url_with("postgres", host)
+    }
+
+    /// The same with another scheme.
+    #[doc(hidden)]
+    pub fn url_with(&self, scheme: &str, host: &str) -> String {
+        self.url_at(scheme, host, self.port())
     }
 
     fn port(&self) -> &str {
         self.settings.get("port").map_or(DEFAULT_PORT, String::as_str)
     }
 
-    fn url_at(&self, host: &str, port: &str) -> String {
+    fn url_at(&self, scheme: &str, host: &str, port: &str) -> String {
         let [user, database] = [&self.user, &self.database].map(|name| percent_encode(name));
-        format!("postgres://{user}@{host}:{port}/{database}")
+        format!("{scheme}://{user}@{host}:{port}/{database}")
     }
 
     fn program(&self) -> Result<Program, String> {
@@ -207,14 +216,22 @@ impl Postgres {
         shell
     }
 
+    /// Sets the words of its advice.
+    #[cfg(feature = "images")]
+    #[doc(hidden)]
+    pub fn worded(self, wording: &'static dyn Wording) -> Self {
+        Postgres { wording, ..self }
+    }
+
     fn primary(&self, binaries: &Path) -> Result<Program, String> {
         let initdb = Program::new(binaries.join("initdb")).args(INITDB).args(["-U", &self.user]);
         let setup = Setup {
             binaries,
             user: &self.user,
             database: &self.database,
-            url: self.url_at(postgres_setup::HOST, DEFAULT_PORT),
+            url: self.url_at("postgres", postgres_setup::HOST, DEFAULT_PORT),
             configuration: self.configuration(postgres_setup::uses_setting),
+            wording: self.wording,
         };
         let server = Program::new(binaries.join("postgres")).args(["-D", "/data/postgres"]);
         Ok(server.prepare(initdb.env("TZ", "UTC")).prepare(setup.program(&self.steps)?))

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use harness_programs::{Executable, Spec};
 
 use super::Program;
-use super::migrations::{self, Query, REMEDY};
+use super::migrations::{self, Query};
+use crate::model::wording::{Phrase, Wording};
 
 /// Where the user's commands reach the server. Not every driver can use a Unix socket.
 pub(super) const HOST: &str = "127.0.0.1";
@@ -61,6 +62,7 @@ pub(super) struct Setup<'a> {
     pub url: String,
     /// The lines of the settings that it [uses](uses_setting).
     pub configuration: String,
+    pub wording: &'a dyn Wording,
 }
 
 /// Returns whether one of the user's settings applies during the setup.
@@ -99,6 +101,10 @@ impl Setup<'_> {
             .env("PGSSLMODE", "disable")
             .file(format!("{DIRECTORY}/settings"), self.configuration);
         shell.command.needed.push(self.binaries.to_owned());
+        let remedy = format!(
+            "run your migration command with {} instead",
+            self.wording.say(Phrase::Prepare)
+        );
         let mut lines = Vec::new();
         for (number, step) in (1..).zip(steps) {
             let line = match step {
@@ -110,13 +116,13 @@ impl Setup<'_> {
                 Step::Migrations(directory) => {
                     // Like the tools, it uses one connection for all of them.
                     let mut words = vec!["sql".to_owned()];
-                    for migration in migrations::read(directory)? {
+                    for migration in migrations::read(directory, &remedy)? {
                         let file = format!("{DIRECTORY}/{number}/{}", migration.file);
                         shell = shell
                             .file(&file, String::from_iter(migration.queries.iter().map(script)));
                         words.push(format!("--file={file}"));
                     }
-                    or_fail(quote(words), &format!("if your tool accepts this, {REMEDY}"))
+                    or_fail(quote(words), &format!("if your tool accepts this, {remedy}"))
                 }
                 Step::Command(program) => adopt(&mut shell, program)?,
             };

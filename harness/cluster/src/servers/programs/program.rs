@@ -7,6 +7,7 @@ use std::process::Command;
 use super::driver;
 use super::recipe::Recipe;
 use crate::model::error::Result;
+use crate::state::secrets;
 use harness_env::Env;
 use harness_programs::{Content, Spec};
 
@@ -164,6 +165,37 @@ impl Program {
     pub async fn output(&self, env: &Env) -> Result<String> {
         let bytes = driver::run(self, env, driver::Purpose::Output).await?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// Returns its words, without the name of an image.
+    pub(super) fn words(&self) -> Vec<String> {
+        let own = &self.command.words[usize::from(self.is_image())..];
+        #[cfg(feature = "images")]
+        let own = &[
+            self.contained.as_ref().and_then(|it| it.entry_point.as_deref()).unwrap_or_default(),
+            own,
+        ]
+        .concat();
+        own.iter().map(|word| word.to_string_lossy().into_owned()).collect()
+    }
+
+    /// Returns its words as a reader has written them, without secrets.
+    pub(crate) fn command_line(&self) -> String {
+        match &secrets().borrow().mask_command(&self.words())[..] {
+            [_shell, option, script] if option == "-c" => script.clone(),
+            words => words.join(" "),
+        }
+    }
+
+    /// Lets the run hide the secrets among its words and its variables.
+    pub(super) fn note_secrets(&self) {
+        let secrets = secrets();
+        let mut secrets = secrets.borrow_mut();
+        secrets.learn_command(&self.words());
+        for (name, value) in &self.command.variables {
+            let value = value.as_deref().unwrap_or_default();
+            secrets.learn_variable(&name.to_string_lossy(), &value.to_string_lossy());
+        }
     }
 
     pub(super) fn is_image(&self) -> bool {

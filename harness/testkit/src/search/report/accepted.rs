@@ -239,12 +239,20 @@ pub fn accepted_for_search(path: &Path) -> Result<Vec<Accepted>, String> {
     Ok(read(path)?.into_iter().filter(|entry| entry.is_of_search).collect())
 }
 
-/// Adds such entries.
+/// Adds and removes such entries.
 ///
 /// # Errors
 /// The file cannot be read or written, or has a mistake.
-pub fn accept_for_search(path: &Path, entries: Vec<Accepted>) -> Result<(), String> {
-    update(path, entries.into_iter().map(|entry| Accepted { is_of_search: true, ..entry }), &[])
+pub fn accept_for_search(
+    path: &Path,
+    added: Vec<Accepted>,
+    removed: &[&Accepted],
+) -> Result<(), String> {
+    update(
+        path,
+        added.into_iter().map(|entry| Accepted { is_of_search: true, has_titles: true, ..entry }),
+        removed,
+    )
 }
 
 impl AcceptedFindings {
@@ -377,6 +385,7 @@ impl AcceptedFindings {
     fn entry(&self, failure: &Failure, good: &RunResult) -> Accepted {
         Accepted {
             is_of_search: false,
+            has_titles: false,
             test: Some(self.test.clone()),
             reason: failure.0.reason.clone().unwrap_or_default(),
             differences: failure.differences().iter().map(|it| literal(it)).collect(),
@@ -401,7 +410,8 @@ fn update(
     entries.retain(|entry| !removed.contains(&entry));
     for new in added {
         let covers = |it: &Accepted| {
-            (&it.test, &it.differences) == (&new.test, &new.differences)
+            (&it.test, &it.differences, it.has_titles)
+                == (&new.test, &new.differences, new.has_titles)
                 && it.faults.is_superset(&new.faults)
         };
         if !entries.iter().any(covers) {

@@ -5,11 +5,12 @@ use std::fmt::Write;
 
 use serde::Deserialize;
 
-/// Format 2 is a subset of this one without `[[search]]`, and format 1 also has no variants and fewer faults.
-const FORMAT: i64 = 3;
+/// Format 3 is a subset of this one without `titles`, format 2 also lacks `[[search]]`, and format 1 has no variants and
+/// fewer faults.
+const FORMAT: i64 = 4;
 const HEAD: &str = "\
 # Accepted anatomy findings, which do not fail a test. An entry matches exactly its differences, after its faults.
-# Fill in each reason, or delete the entry if it is a bug. In differences and faults, `*` matches any text.
+# Fill in each reason, or delete the entry if it is a bug. In differences, titles and faults, `*` matches any text.
 ";
 
 /// An accepted finding, or one of its variants.
@@ -23,6 +24,8 @@ pub struct Accepted {
     pub reason: String,
     /// Patterns of what is wrong.
     pub differences: BTreeSet<String>,
+    /// Whether the file calls them `titles`. Those of `anatomy search` 0.8.0 lack the names of files and tests.
+    pub has_titles: bool,
     /// Patterns of schedules.
     pub faults: BTreeSet<String>,
     /// A schedule that has shown it.
@@ -52,7 +55,8 @@ struct Finding {
     test: Option<String>,
     #[serde(default)]
     reason: String,
-    differences: BTreeSet<String>,
+    differences: Option<BTreeSet<String>>,
+    titles: Option<BTreeSet<String>>,
     faults: BTreeSet<String>,
     replay: Option<String>,
     #[serde(default)]
@@ -62,7 +66,8 @@ struct Finding {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Variant {
-    differences: BTreeSet<String>,
+    differences: Option<BTreeSet<String>>,
+    titles: Option<BTreeSet<String>>,
     faults: BTreeSet<String>,
     replay: Option<String>,
 }
@@ -111,23 +116,36 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
     let all =
         finding.into_iter().map(|it| (it, false)).chain(search.into_iter().map(|it| (it, true)));
     for (number, (finding, is_of_search)) in (1..).zip(all) {
-        let Finding { test, reason, differences, faults, replay, variant } = finding;
+        let Finding { test, reason, differences, titles, faults, replay, variant } = finding;
         let list = |key: &str, list: BTreeSet<String>| {
             let list = BTreeSet::from_iter(list.iter().map(tidy).filter(|it| !it.is_empty()));
             if list.is_empty() { Err(format!("finding {number} has no `{key}`")) } else { Ok(list) }
         };
         let entry = |it: Variant| {
+            let (has_titles, differences) = match (it.titles, it.differences) {
+                (None, Some(differences)) => (false, list("differences", differences)?),
+                (None, None) if !is_of_search => (false, list("differences", BTreeSet::new())?),
+                (titles, None) if is_of_search => {
+                    (true, list("titles", titles.unwrap_or_default())?)
+                }
+                _ => {
+                    return Err(format!(
+                        "finding {number} has `titles`, which replace the `differences` of a [[search]]"
+                    ));
+                }
+            };
             Ok(Accepted {
                 is_of_search,
                 test: test.as_ref().map(tidy),
                 reason: reason.clone(),
-                differences: list("differences", it.differences)?,
+                differences,
+                has_titles,
                 faults: list("faults", it.faults)?,
                 replay: it.replay,
                 finding: None,
             })
         };
-        let variants = [Variant { differences, faults, replay }].into_iter().chain(variant);
+        let variants = [Variant { differences, titles, faults, replay }].into_iter().chain(variant);
         entries.extend(join(variants.map(entry).collect::<Result<_, String>>()?));
     }
     Ok(entries)
@@ -137,7 +155,16 @@ pub fn parse(text: &str) -> Result<Vec<Accepted>, String> {
 pub fn write(entries: &[Accepted]) -> String {
     let quoted = |text: &String| toml::Value::from(text.as_str()).to_string();
     // A team without searches can go on using an earlier release.
-    let format = if entries.iter().any(|it| it.is_of_search) { FORMAT } else { 2 };
+    let needed = |it: &Accepted| {
+        if it.has_titles {
+            FORMAT
+        } else if it.is_of_search {
+            3
+        } else {
+            2
+        }
+    };
+    let format = entries.iter().map(needed).max().unwrap_or(2);
     let mut text = format!("{HEAD}format = {format}\n");
     for (index, entry) in entries.iter().enumerate() {
         let Accepted { test, reason, differences, faults, replay, .. } = entry;
@@ -149,7 +176,8 @@ pub fn write(entries: &[Accepted]) -> String {
             text.extend(test.iter().map(|test| format!("test = {}\n", quoted(test))));
             let _ = writeln!(text, "reason = {}", quoted(reason));
         }
-        for (key, list) in [("differences", differences), ("faults", faults)] {
+        let subject = if entry.has_titles { "titles" } else { "differences" };
+        for (key, list) in [(subject, differences), ("faults", faults)] {
             let lines: String = list.iter().map(|it| format!("    {},\n", quoted(it))).collect();
             let _ = writeln!(text, "{key} = [\n{lines}]");
         }
@@ -186,14 +214,28 @@ mod tests {
     }
 
     #[test]
+    fn entries_with_and_without_titles_share_a_file() {
+        let old = FIRST_FORMAT.replace("[[finding]]", "[[search]]");
+        let both = format!("{old}\n[[search]]\ntitles = ['b']\nfaults = ['kill']");
+        let entries = parse(&both).expect("valid");
+        assert_eq!([entries[0].has_titles, entries[1].has_titles], [false, true]);
+        assert!(
+            write(&entries[..1]).contains("\nformat = 3\n")
+                && write(&entries).contains("\nformat = 4\n")
+        );
+        assert_eq!(parse(&write(&entries)), Ok(entries));
+    }
+
+    #[test]
     fn mistake_is_named_with_its_place() {
         for (old, new, expected) in [
-            ("format = 1", "format = 4\nnew = 1", "format 4 and needs a newer release"),
+            ("format = 1", "format = 5\nnew = 1", "format 5 and needs a newer release"),
             ("format = 1", "format = 0", "expected a whole number"),
             ("format = 1", "format = '1'", "expected a whole number"),
             ("reason", "why", "line 4: unknown field `why`"),
             ("'t'", "“t”", "typographic quotes"),
             ("'kill@*'", "", "finding 1 has no `faults`"),
+            ("differences", "titles", "replace the `differences` of a [[search]]"),
         ] {
             let error = parse(&FIRST_FORMAT.replace(old, new)).expect_err(expected);
             assert!(error.contains(expected), "{error}");

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use anatomy::sim::Chaos;
-use anatomy::sim::command::{KINDS, hide};
+use anatomy::sim::command::{KINDS, Secrets};
 use clap::{ArgAction, Args, Command};
 use harness_scenario::escape;
 use harness_scenario::internal::reference::{Described, Value, field, json, table, text_or_list};
 use serde::{Deserialize, Serialize};
 
+use super::values::{Pair, Publication, ServerSetting};
 use crate::cli::commands::test::settings::{Time, list, script};
 use crate::cli::value_parsers::{self, Shard};
 
@@ -91,29 +92,29 @@ pub struct Settings {
     /// A setting of such a server, as in `cache:appendonly=no`. PostgreSQL also takes `user` and `database`
     #[arg(long, value_name = "NAME:KEY=VALUE", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub setting: Vec<String>,
+    pub setting: Vec<ServerSetting>,
     /// A shell command that fills a PostgreSQL server before its first start, such as your migration tool
     #[arg(long, value_name = "NAME=COMMAND", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub prepare: Vec<String>,
+    pub prepare: Vec<Pair>,
     /// Run a shell command as a service on the host NAME. Programs start in order, each when the
     /// one before listens on 0.0.0.0, or has run for ten virtual seconds without a port
     #[arg(long, value_name = "NAME=COMMAND", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub program: Vec<String>,
+    pub program: Vec<Pair>,
     /// Wait instead until that program prints this text
     #[arg(long, value_name = "NAME=TEXT", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub ready: Vec<String>,
+    pub ready: Vec<Pair>,
     /// Set a variable for each --program and for the suite
     #[arg(long, value_name = "NAME=VALUE", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub env: Vec<String>,
+    pub env: Vec<Pair>,
     /// Let the suite reach a service at a port of localhost, as in `8080=api:80`. A Compose file's
     /// ports and each program's own are published already
     #[arg(long, value_name = "PORT=NAME:PORT", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
-    pub publish: Vec<String>,
+    pub publish: Vec<Publication>,
     /// Let this service survive the crash of a subprocess or a thread
     #[arg(long, value_name = "NAME", help_heading = STACK)]
     #[serde(deserialize_with = "list")]
@@ -130,7 +131,7 @@ pub struct Settings {
     #[serde(rename = "in")]
     pub within: Option<String>,
     /// A shell command that has to succeed after the faults, such as a query for an invariant. It
-    /// also judges the runs in which the suite has stopped at an error
+    /// also judges the runs in which the suite has stopped at an error, so it should hold wherever the suite stops
     #[arg(long, value_name = "COMMAND", help_heading = SUITE)]
     #[serde(deserialize_with = "list")]
     pub check: Vec<String>,
@@ -201,10 +202,10 @@ pub struct Settings {
     /// Continue after a finding, and report each distinct one
     #[arg(long, help_heading = RESULTS)]
     pub keep_going: bool,
-    /// Like --keep-going, but add the new findings to anatomy.accepted.toml and pass
+    /// Like --keep-going, but add the new findings to anatomy.accepted.toml and pass. A pin that fails still fails
     #[arg(long, help_heading = RESULTS)]
     pub accept: bool,
-    /// The name of this search in anatomy.accepted.toml and in results
+    /// The name of this search in anatomy.accepted.toml and in results [default: the suite's command]
     #[arg(long, value_name = "NAME", help_heading = RESULTS)]
     pub name: Option<String>,
     /// Execute only this schedule
@@ -251,6 +252,26 @@ impl Settings {
         Ok(own.into_iter().filter(|(key, value)| default[key] != *value).collect())
     }
 
+    /// Returns the words of the options that a replay needs.
+    pub fn options(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        for (key, value) in self.given().expect("`with` has converted them") {
+            let values = value.as_array().cloned().unwrap_or(vec![value]);
+            for value in
+                values.iter().filter(|_| key != "command" && !ONLY_FOR_SEARCHES.contains(&&*key))
+            {
+                words.push(format!("--{key}"));
+                words.extend(
+                    value
+                        .as_str()
+                        .map(str::to_owned)
+                        .or(value.as_number().map(ToString::to_string)),
+                );
+            }
+        }
+        words
+    }
+
     /// Returns a key that is given with `alone`, although it describes a stack or a suite's requests.
     pub fn needless_key(&self) -> Option<String> {
         let command = Settings::augment_args(Command::new("search"));
@@ -266,10 +287,11 @@ impl Settings {
     pub fn kinds(&self) -> Result<Vec<Chaos>, String> {
         let parse = |names: &[String]| {
             let find = |name: &String| {
-                let known = || Vec::from_iter(KINDS.iter().map(|kind| kind_name(*kind))).join(", ");
-                let found = KINDS
-                    .iter()
-                    .find(|kind| kind_name(**kind) == name.trim().to_lowercase().replace('_', "-"));
+                let known =
+                    || Vec::from_iter(KINDS.iter().map(|kind| kind.option_name())).join(", ");
+                let found = KINDS.iter().find(|kind| {
+                    kind.option_name() == name.trim().to_lowercase().replace('_', "-")
+                });
                 found
                     .copied()
                     .ok_or_else(|| format!("unknown fault {name:?}; expected one of {}", known()))
@@ -308,42 +330,23 @@ fn extend(key: &str, list: &mut Vec<Value>, options: Vec<Value>) {
 
 impl SearchArgs {
     /// Returns the command line that replays a schedule.
-    pub fn replay(&self, schedule: &str) -> String {
-        let mut words = vec!["anatomy".to_owned(), "search".to_owned()];
-        words.extend(
-            self.config.iter().flat_map(|path| ["--config".to_owned(), path.display().to_string()]),
-        );
-        for (key, value) in self.settings.given().expect("`with` has converted them") {
-            let values = value.as_array().cloned().unwrap_or(vec![value]);
-            for value in
-                values.iter().filter(|_| key != "command" && !ONLY_FOR_SEARCHES.contains(&&*key))
-            {
-                words.push(format!("--{key}"));
-                words.extend(
-                    value
-                        .as_str()
-                        .map(str::to_owned)
-                        .or(value.as_number().map(ToString::to_string)),
-                );
-            }
-        }
-        words.extend(["--replay".to_owned(), schedule.to_owned()]);
-        words.extend((!self.settings.command.is_empty()).then(|| "--".to_owned()));
-        words.extend(self.settings.command.iter().cloned());
-        let shown = Vec::from_iter(
-            words.iter().map(|word| if word == schedule { word.clone() } else { hide(word) }),
-        );
-        let remark = if shown == words { "" } else { " # replace each *** by its secret" };
-        Vec::from_iter(shown.iter().map(|word| escape::shell(word))).join(" ") + remark
+    pub fn replay(&self, schedule: &str, secrets: &Secrets) -> String {
+        let config =
+            self.config.iter().flat_map(|path| ["--config".to_owned(), path.display().to_string()]);
+        let options = Vec::from_iter(config.chain(self.settings.options()));
+        let command = &self.settings.command;
+        let shown = [&options, command].map(|words| secrets.mask_command(words));
+        let remark = if shown.each_ref() == [&options, command] {
+            ""
+        } else {
+            " # replace each *** by its secret"
+        };
+        let mut words = vec!["anatomy", "search"];
+        words.extend(shown[0].iter().map(String::as_str).chain(["--replay", schedule]));
+        words.extend((!command.is_empty()).then_some("--"));
+        words.extend(shown[1].iter().map(String::as_str));
+        Vec::from_iter(words.into_iter().map(escape::shell)).join(" ") + remark
     }
-}
-
-/// Returns the name of a kind in options, such as `power-loss`.
-pub fn kind_name(kind: Chaos) -> String {
-    let part = |letter: char| {
-        if letter.is_uppercase() { format!("-{letter}") } else { letter.to_string() }
-    };
-    String::from_iter(format!("{kind:?}").chars().map(part))[1..].to_lowercase()
 }
 
 impl Described for Settings {

@@ -2,50 +2,59 @@
 //!
 //! It is a front end of `sim().search`. `stack` builds the test, and `results` and `progress` print.
 
+mod accepted;
 pub mod args;
 mod progress;
 pub mod results;
+mod secrets;
 mod stack;
+mod values;
+mod wording;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anatomy::internal::{Accepted, accept_for_search, accepted_for_search};
-use anatomy::sim::command::{Front, Options, Report, Searched, Status, hide};
+use anatomy::sim::command::{
+    Front, Meaning, Options, Report, Searched, Secrets, Status, Workspace,
+};
 use anatomy::sim::{Builder, Chaos, Schedule};
 use harness_env::Lock;
-use harness_env::pattern::matches_pattern;
 use harness_env::real::Replacement;
 use harness_explore::formats;
 use harness_explore::sweep::pool;
 use harness_report::terminal::counted;
 use harness_scenario::escape;
 
+use self::accepted::Entries;
 use self::args::{SearchArgs, Settings};
 use self::progress::Progress;
-use self::results::{Finding, Results, Verdict, reword, reword_coverage};
+use self::results::{Finding, Results, Verdict};
 use self::stack::Plan;
+use self::wording::CommandLine;
 use super::test::settings::{self, STANDARD_STREAM};
 use super::test::{earlier_result, run::CONFIG};
 use crate::cli::error::CliError;
 use crate::cli::{guard, output, request, value_parsers};
 
 const SCHEDULES: usize = 500;
-/// The start of the message about a command that cannot even start.
-const CANNOT_RUN: &str = "without any fault, cannot run ";
 
 struct Search<'a> {
     args: &'a SearchArgs,
     settings: &'a Settings,
-    accepted: Vec<Accepted>,
+    /// Its name in results.
+    name: String,
+    secrets: Secrets,
+    workspace: Workspace,
+    accepted: Lock<Entries>,
     progress: Arc<Lock<Progress>>,
     results: Lock<Results>,
 }
 
 pub fn run(args: &SearchArgs) -> Result<u8, CliError> {
-    let (settings, accepted_file) = &read_settings(args).map_err(CliError::Usage)?;
-    guard::Files::of_search(settings, accepted_file).check()?;
-    check_outputs(settings, accepted_file)?;
+    let (settings, accepted_file) = read_settings(args).map_err(CliError::Usage)?;
+    let settings = &settings;
+    guard::Files::of_search(settings, &accepted_file).check()?;
+    check_outputs(settings, &accepted_file)?;
     let kinds = settings.kinds().map_err(CliError::Usage)?;
     let pins = if settings.replay.is_some() { settings.replay.as_slice() } else { &settings.pin };
     let pins = pins.iter().map(|pin| pin.parse::<Schedule>()).collect::<Result<Vec<_>, _>>();
@@ -56,24 +65,28 @@ pub fn run(args: &SearchArgs) -> Result<u8, CliError> {
             "--schedules 0 runs only the pins, but there are none".to_owned(),
         ));
     }
-    let mut accepted = accepted_for_search(accepted_file).map_err(CliError::Usage)?;
-    accepted.retain(|entry| entry.test.is_none() || entry.test == settings.name);
+    let secrets = secrets::collect(settings);
+    let [name, unmasked_name] = [&secrets.mask_command(&settings.command), &settings.command]
+        .map(|words| settings.name.clone().unwrap_or(words.join(" ")));
+    let accepted =
+        Lock::new(Entries::read(accepted_file, &name, &unmasked_name).map_err(CliError::Usage)?);
+    let workspace = Workspace::new().map_err(|error| {
+        CliError::Usage(format!("cannot create a temporary directory: {error}; set TMPDIR"))
+    })?;
     let own_runs = budget.div_ceil(settings.shard.map_or(1, |shard| shard.parts().1));
-    let progress = Progress::watch(own_runs, settings.max_time.map(|time| time.0));
+    let progress =
+        Progress::watch(own_runs, settings.max_time.map(|time| time.0), workspace.activity());
     let progress = progress.map_err(|error| format!("cannot install signal handlers: {error}"))?;
     progress.lock().say("reading the stack");
-    let plan =
-        Plan::new(settings).inspect_err(|_| progress.lock().clear()).map_err(CliError::Usage)?;
+    let plan = Plan::new(settings).inspect_err(|_| progress.lock().clear());
+    let plan = plan.map_err(|error| CliError::Usage(secrets.mask(&error)))?;
 
-    let search = Search { args, settings, accepted, progress, results: Lock::default() };
-    let mut goes_on = true;
-    for pin in &pins {
-        goes_on = goes_on && search.replay(&plan, pin, &kinds)?;
+    let results = Lock::default();
+    let search = Search { args, settings, name, secrets, workspace, accepted, progress, results };
+    if pins.iter().all(|pin| search.replay(&plan, pin, &kinds)) && budget > 0 {
+        search.explore(&plan, budget, &kinds);
     }
-    if goes_on && budget > 0 {
-        search.explore(&plan, budget, &kinds)?;
-    }
-    search.finish(accepted_file)
+    search.finish()
 }
 
 /// Enters the directory of the settings file. Also returns the path of the accepted findings.
@@ -126,34 +139,33 @@ fn check_outputs(settings: &Settings, accepted_file: &Path) -> Result<(), CliErr
 
 impl Search<'_> {
     /// Returns whether the search goes on.
-    fn replay(&self, plan: &Plan<'_>, pin: &Schedule, kinds: &[Chaos]) -> Result<bool, CliError> {
+    fn replay(&self, plan: &Plan<'_>, pin: &Schedule, kinds: &[Chaos]) -> bool {
         let line = Vec::from_iter(pin.to_string().lines()).join("; ");
         self.progress.lock().say(&format!("replaying {line}"));
         let mut kinds = kinds.to_vec();
         kinds.extend(Vec::from_iter(pin.kinds().into_iter().filter(|kind| !kinds.contains(kind))));
-        let searched = self.execute(plan, plan.builder.clone().schedule(&line), (&kinds, true))?;
+        let searched = self.execute(plan, plan.builder.clone().schedule(&line), (&kinds, true));
         if self.settings.replay.is_some() {
             self.count(&searched);
         }
         match searched.failure {
-            Some(report) if report.is_finding => return Ok(self.finding(report)),
+            Some(report) if report.meaning == Meaning::Pinned => return self.finding(report),
             Some(report) => self.results.lock().problem = Some(self.convert(&report)),
             None if self.settings.replay.is_some() => {}
             None => self.results.lock().pins.push(line),
         }
-        Ok(self.results.lock().problem.is_none())
+        self.results.lock().problem.is_none()
     }
 
-    fn explore(&self, plan: &Plan<'_>, budget: usize, kinds: &[Chaos]) -> Result<(), CliError> {
+    fn explore(&self, plan: &Plan<'_>, budget: usize, kinds: &[Chaos]) {
         self.progress.lock().say("running once without faults");
         let mut builder = plan.builder.clone().budget(budget);
-        if self.settings.keep_going || self.settings.accept || !self.accepted.is_empty() {
+        if self.settings.keep_going || self.settings.accept || !self.accepted.lock().is_empty() {
             builder = builder.keep_going();
         }
-        let searched = self.execute(plan, builder, (kinds, false))?;
+        let searched = self.execute(plan, builder, (kinds, false));
         self.count(&searched);
         self.results.lock().problem = searched.failure.map(|report| self.convert(&report));
-        Ok(())
     }
 
     fn execute(
@@ -161,7 +173,7 @@ impl Search<'_> {
         plan: &Plan<'_>,
         mut builder: Builder,
         (kinds, is_pinned): (&[Chaos], bool),
-    ) -> Result<Searched, CliError> {
+    ) -> Searched {
         let Settings { jobs, shard, artifacts, seed, max_time, .. } = self.settings;
         if let Some(limit) = max_time.filter(|_| !is_pinned) {
             let spent = std::time::Duration::from_secs_f64(self.progress.lock().clock.seconds());
@@ -169,27 +181,33 @@ impl Search<'_> {
         }
         let (jobs, shard) =
             (jobs.unwrap_or_else(pool::default_jobs), shard.map(|shard| shard.parts()));
-        let options = Options { jobs, shard, seed: *seed, artifacts: artifacts.clone() };
-        let searched = builder.search_for(self, &options, async |sim| plan.run(sim, kinds).await);
+        let options = Options {
+            jobs,
+            shard,
+            seed: *seed,
+            artifacts: artifacts.clone(),
+            wording: &CommandLine,
+            secrets: self.secrets.clone(),
+        };
+        let searched = builder
+            .search_for(self, (&self.workspace, &options), async |sim| plan.run(sim, kinds).await);
         self.progress.lock().clear();
-        let searched =
-            searched.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
         output::print_message(&printable(&searched.output));
         let warnings = &mut self.results.lock().warnings;
         warnings.extend(Vec::from_iter(
-            searched.warnings.iter().map(|it| reword(it)).filter(|it| !warnings.contains(it)),
+            searched.warnings.iter().filter(|it| !warnings.contains(it)).cloned(),
         ));
-        Ok(searched)
+        searched
     }
 
     fn count(&self, searched: &Searched) {
         let mut results = self.results.lock();
         (results.runs, results.excused) = (searched.runs, searched.excused);
-        results.coverage = reword_coverage(&searched.coverage);
+        (results.coverage, results.tried) = (searched.coverage.clone(), searched.tried.clone());
     }
 
     fn convert(&self, report: &Report) -> Finding {
-        Finding::new(report, |schedule| self.args.replay(schedule))
+        Finding::new(report, |schedule| Front::replay(self, schedule))
     }
 
     /// Prints a part of the report, unless a document takes its place.
@@ -205,7 +223,7 @@ impl Search<'_> {
         }
     }
 
-    fn finish(&self, accepted_file: &Path) -> Result<u8, CliError> {
+    fn finish(self) -> Result<u8, CliError> {
         let mut results = std::mem::take(&mut *self.results.lock());
         let (signal, seconds) = {
             let mut progress = self.progress.lock();
@@ -213,28 +231,27 @@ impl Search<'_> {
         };
         if let Some(signal) = &signal {
             (results.interrupted, results.problem) = (Some(signal.name), None);
-            results.coverage = results.coverage.replace("\n  stopped early by --max-time", "");
+        }
+        if !self.settings.accept {
+            results.warnings.extend(self.accepted.lock().warning());
         }
         results.warnings.iter().for_each(|warning| output::print_labelled("warning", warning));
-        if let Some(why) =
-            results.problem.as_ref().and_then(|it| it.message.strip_prefix(CANNOT_RUN))
-        {
-            return Err(CliError::Usage(format!("cannot run {why}")));
+        if let Some(problem) = results.problem.take_if(|it| it.meaning == Meaning::CannotStart) {
+            return Err(CliError::Usage(problem.message));
         }
         if !(results.findings.is_empty() || self.settings.keep_going || self.settings.accept) {
             results.coverage.clear();
         }
-        if self.settings.accept && !results.findings.is_empty() {
-            self.accept(&mut results, accepted_file)?;
+        if self.settings.accept {
+            self.accept(&mut results)?;
         }
         match &results.problem {
             Some(problem) if results.runs <= 1 => self.print(&format!("{}\n", problem.report)),
             Some(problem) => self.print(&format!("{}\n{}\n", results.summary(), problem.message)),
             None => self.print(&results.summary()),
         }
-        let Settings { name, command, shard, json, junit, .. } = self.settings;
-        let name = name.clone().unwrap_or(hide(&command.join(" ")))
-            + &shard.map_or_default(|it| format!(", shard {it}"));
+        let Settings { shard, json, junit, .. } = self.settings;
+        let name = self.name.clone() + &shard.map_or_default(|it| format!(", shard {it}"));
         for (option, path, text) in
             [("--json", json, results.json()), ("--junit", junit, results.junit(&name, seconds))]
         {
@@ -245,37 +262,35 @@ impl Search<'_> {
                 );
             }
         }
+        // An exit runs no destructor.
+        drop(self.workspace);
         match signal {
             Some(signal) => signal.exit(),
             None => Ok((results.verdict() != Verdict::Passed).into()),
         }
     }
 
-    fn accept(&self, results: &mut Results, file: &Path) -> Result<(), CliError> {
-        let entry = |finding: &Finding| Accepted {
-            test: self.settings.name.clone(),
-            differences: [finding.title.clone()].into(),
-            faults: [finding.kinds()].into(),
-            replay: Some(finding.schedule.clone()),
-            ..Accepted::default()
-        };
-        accept_for_search(file, results.findings.iter().map(entry).collect())
-            .map_err(CliError::Usage)?;
-        self.print(&format!(
-            "{} added to {}; fill in each reason\n",
-            counted(results.findings.len(), "finding"),
-            file.display()
-        ));
-        results.accepted.extend(
-            results.findings.drain(..).map(|it| Finding { reason: Some(String::new()), ..it }),
-        );
+    fn accept(&self, results: &mut Results) -> Result<(), CliError> {
+        let mut entries = self.accepted.lock();
+        // A pin asks for its run to pass.
+        let is_pin = |it: &Finding| it.meaning == Meaning::Pinned && self.settings.replay.is_none();
+        let new = Vec::from_iter(results.findings.extract_if(.., |it| !is_pin(it)));
+        new.iter().for_each(|finding| entries.add(finding, ""));
+        entries.save().map_err(CliError::Usage)?;
+        if !new.is_empty() {
+            let (count, file) = (counted(new.len(), "finding"), entries.file.display());
+            self.print(&format!("{count} added to {file}; fill in each reason\n"));
+        }
+        results
+            .accepted
+            .extend(new.into_iter().map(|it| Finding { reason: Some(String::new()), ..it }));
         Ok(())
     }
 }
 
 impl Front for Search<'_> {
     fn replay(&self, schedule: &str) -> String {
-        self.args.replay(schedule)
+        self.args.replay(schedule, &self.secrets)
     }
 
     fn pin(&self, schedule: &str) -> String {
@@ -291,9 +306,8 @@ impl Front for Search<'_> {
 
     fn failure(&self, run: usize, message: &str, schedule: &str) {
         let text = format!(
-            "run {run} fails: {}\n  shrinking it; until then: {}\n",
-            reword(message),
-            self.args.replay(schedule)
+            "run {run} fails: {message}\n  shrinking it; until then: {}\n",
+            Front::replay(self, schedule)
         );
         self.progress.lock().clear();
         output::print_message(&printable(&text));
@@ -301,13 +315,9 @@ impl Front for Search<'_> {
 
     fn finding(&self, report: Report) -> bool {
         let mut finding = self.convert(&report);
-        let accepts = |entry: &&Accepted| {
-            entry.differences.iter().any(|it| matches_pattern(it, &finding.title))
-                && entry.faults.iter().any(|it| matches_pattern(it, &finding.kinds()))
-        };
-        // A pin asks for its run to pass.
-        let entry = self.accepted.iter().find(accepts).filter(|_| !report.is_pinned);
-        finding.reason = entry.map(|entry| entry.reason.clone());
+        if report.meaning == Meaning::Found {
+            finding.reason = self.accepted.lock().find(&report, &finding);
+        }
         if finding.reason.is_some() {
             self.results.lock().accepted.push(finding);
             return true;

@@ -35,8 +35,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts a thread that draws it.
-    pub fn watch(runs: usize, max_time: Option<Duration>) -> std::io::Result<Arc<Lock<Self>>> {
+    /// Starts a thread that draws it. `activity` returns the end of its line.
+    pub fn watch(
+        runs: usize,
+        max_time: Option<Duration>,
+        activity: impl Fn() -> String + Send + 'static,
+    ) -> std::io::Result<Arc<Lock<Self>>> {
         let style = ProgressStyle::with_template("{wide_msg}").expect("it is valid");
         let progress = Arc::new(Lock::new(Progress {
             status: Status::default(),
@@ -53,7 +57,7 @@ impl Progress {
                 let signal = tokio::time::timeout(TICK, signals.next()).await.ok();
                 let (_awake, mut progress) = (fork::AWAKE.lock(), shared.lock());
                 match signal {
-                    None => progress.draw(),
+                    None => progress.draw(&activity()),
                     Some(signal) if INTERRUPTED.swap(true, Ordering::Relaxed) => signal.exit(),
                     signal => progress.signal = signal,
                 }
@@ -80,7 +84,7 @@ impl Progress {
         self.bar.reset();
     }
 
-    fn draw(&mut self) {
+    fn draw(&mut self, activity: &str) {
         if self.status.text.is_empty() {
             return;
         }
@@ -97,8 +101,11 @@ impl Progress {
         let left = left.map_or_default(|left| format!(", about {} left", duration(left)));
         let ending =
             if self.signal.is_some() { "; ending (Ctrl-C again quits at once)" } else { "" };
-        let line =
-            escape::terminal(&format!("{}{left}{ending}: {}", duration(now), self.status.text));
+        let line = escape::terminal(&format!(
+            "{}{left}{ending}: {}{activity}",
+            duration(now),
+            self.status.text
+        ));
         if std::io::stderr().is_terminal() {
             self.bar.set_message(line);
         } else if now >= self.next_line {

@@ -1,58 +1,14 @@
 //! The result of `anatomy search`, as text, JSON and JUnit XML.
 
-use anatomy::sim::command::{KINDS, Report};
+use anatomy::sim::command::{Meaning, Report, Tried};
 use harness_report::terminal::counted;
 use harness_scenario::{Format, mark};
 use serde::Serialize;
 
-use super::args::kind_name;
 use crate::cli::commands::junit::{self, Case};
 
 pub const FORMAT: Format = Format::new("result of anatomy search", 1);
 pub const SUITE: &str = "anatomy search";
-
-/// What the library calls things, and what the command does.
-const WORDING: [(&str, &str); 17] = [
-    ("the test returned an error: ", ""),
-    ("the baseline fails without any injected fault: ", "without any fault, "),
-    ("raise `budget` or ANATOMY_SCHEDULES", "raise --schedules"),
-    (
-        "Call `sim.chaos(target, kinds)` before the target does its work, and allow",
-        "Choose other --faults, and allow",
-    ),
-    ("no `chaos` call allows the fault there", "the service is spared"),
-    ("search again without the schedule", "move it to a moment that still occurs, or remove it"),
-    ("the test passes without any one", "it passes without any one"),
-    (" (set RUST_LOG for more)", " (--artifacts saves all)"),
-    ("`real_time_limit`", "--max-time"),
-    ("`only_at`", "--only-at"),
-    ("`cpu_limit`", "--busy-limit"),
-    ("`allow_worker_crashes`", "--allow-worker-crashes"),
-    ("`Suite::repeat`", "--repeat"),
-    ("`Suite::check`", "--check"),
-    ("`Suite::plain`", "--plain"),
-    ("`Suite::timeout`", "--timeout"),
-    ("use `prepare`", "use --prepare"),
-];
-
-/// Rewrites a message of the library for a user of the command.
-pub fn reword(text: &str) -> String {
-    WORDING.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
-}
-
-/// The same for the lines that say what was tried, which also name kinds of faults.
-pub fn reword_coverage(text: &str) -> String {
-    let kinds = |line: &str| {
-        let word = |word: &str| {
-            let kind = KINDS.iter().find(|kind| word.trim_end_matches(',') == format!("{kind:?}"));
-            kind.map_or(word.to_owned(), |kind| {
-                word.replace(&format!("{kind:?}"), &kind_name(*kind))
-            })
-        };
-        Vec::from_iter(line.split(' ').map(word)).join(" ")
-    };
-    Vec::from_iter(reword(text).split('\n').map(kinds)).join("\n")
-}
 
 #[derive(Clone, Serialize)]
 pub struct Finding {
@@ -60,26 +16,33 @@ pub struct Finding {
     pub title: String,
     pub message: String,
     pub schedule: String,
-    pub faults: Vec<String>,
+    pub faults: Vec<&'static str>,
     pub replay: String,
     pub report: String,
     /// Why it is accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    #[serde(skip)]
+    pub meaning: Meaning,
 }
 
 impl Finding {
     pub fn new(report: &Report, replay: impl Fn(&str) -> String) -> Self {
         let schedule = Vec::from_iter(report.schedule.to_string().lines()).join("; ");
         Finding {
-            title: reword(&report.symptom),
-            message: reword(&report.message),
-            faults: report.schedule.kinds().into_iter().map(kind_name).collect(),
+            title: report.title.clone(),
+            message: report.message.clone(),
+            faults: report.schedule.kinds().into_iter().map(|kind| kind.option_name()).collect(),
             replay: replay(&schedule),
-            report: reword(&report.text),
+            report: report.text.clone(),
             reason: None,
+            meaning: report.meaning,
             schedule,
         }
+    }
+
+    fn first_line(&self) -> &str {
+        self.message.lines().next().unwrap_or_default()
     }
 
     /// Returns its faults as an accepted finding has them.
@@ -110,6 +73,8 @@ pub struct Results {
     pub runs: usize,
     pub excused: usize,
     pub coverage: String,
+    #[serde(flatten)]
+    pub tried: Tried,
     pub warnings: Vec<String>,
 }
 
@@ -160,7 +125,7 @@ impl Results {
             (Some(signal), _) => {
                 Case::error(name, &format!("{signal} has interrupted the search"), &self.summary())
             }
-            (_, Some(problem)) => Case::error(name, &problem.title, &problem.report),
+            (_, Some(problem)) => Case::error(name, problem.first_line(), &problem.report),
             _ => Case::passed(name, &self.summary()),
         }];
         cases.extend(self.pins.iter().map(|pin| Case::passed(&format!("{name}: {pin}"), "")));
@@ -170,7 +135,7 @@ impl Results {
                 Some(reason) => {
                     Case::skipped(&name, &format!("accepted: {reason}"), &finding.report)
                 }
-                None => Case::failed(&name, &finding.title, &finding.report),
+                None => Case::failed(&name, finding.first_line(), &finding.report),
             });
         }
         junit::suite(SUITE, cases, seconds)

@@ -8,6 +8,8 @@ use anatomy::sim::command::{is_inherited, name_problem};
 use anatomy::sim::{self, Builder, Chaos, Compose, Postgres, Program, Redis, Sim, Stack, Suite};
 
 use super::args::Settings;
+use super::values::{Pair, Publication, ServerSetting};
+use super::wording::CommandLine;
 
 const COMPOSE_FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
@@ -28,7 +30,6 @@ pub struct Plan<'a> {
     compose: Option<Compose>,
     /// In the order of their starts.
     programs: Vec<(String, Program)>,
-    published: Vec<(u16, String)>,
     site: Site,
     pub builder: Builder,
 }
@@ -39,7 +40,7 @@ struct Site {
     directory: PathBuf,
     inherited: BTreeMap<OsString, OsString>,
     /// Those of `--env`, which a command in an image gets too.
-    given: Vec<(String, String)>,
+    given: Vec<Pair>,
 }
 
 impl Site {
@@ -51,7 +52,7 @@ impl Site {
     }
 
     fn add_given(&self, program: Program) -> Program {
-        self.given.iter().fold(program, |program, (name, value)| program.env(name, value))
+        self.given.iter().fold(program, |program, Pair { name, value }| program.env(name, value))
     }
 
     fn set(
@@ -73,24 +74,23 @@ impl<'a> Plan<'a> {
         };
         let inherited =
             std::env::vars_os().filter(|(name, _)| is_wanted(&name.to_string_lossy())).collect();
-        let mut site =
-            Site { directory, inherited, given: pairs("--env", &settings.env, "=", "NAME=VALUE")? };
+        let mut site = Site { directory, inherited, given: settings.env.clone() };
         if let Some(key) = settings.needless_key() {
             return Err(format!(
                 "--alone runs one command without a stack, so it cannot have `{key}`"
             ));
         }
         let mut programs = servers(settings, &mut site)?;
-        let mut ready = pairs("--ready", &settings.ready, "=", "NAME=TEXT")?;
-        for (name, line) in pairs("--program", &settings.program, "=", "NAME=COMMAND")? {
-            let program = site.program(&shell(&line)).named(&name);
-            let texts = ready.extract_if(.., |(host, _)| *host == name);
+        for Pair { name, value: line } in &settings.program {
+            let program = site.program(&shell(line)).named(name);
+            let texts = settings.ready.iter().filter(|it| it.name == *name);
             programs.push((
                 name.clone(),
-                texts.fold(program, |program, (_, text)| program.ready_line(&text)),
+                texts.fold(program, |program, it| program.ready_line(&it.value)),
             ));
         }
-        if let Some((name, _)) = ready.first() {
+        let has_program = |name: &str| settings.program.iter().any(|it| it.name == name);
+        if let Some(Pair { name, .. }) = settings.ready.iter().find(|it| !has_program(&it.name)) {
             return Err(format!("--ready: there is no --program {name:?}"));
         }
         let compose = compose(settings, programs.is_empty() && !settings.alone)?;
@@ -101,22 +101,9 @@ impl<'a> Plan<'a> {
         }
         let mut hosts = compose.as_ref().map(Compose::hosts).transpose()?.unwrap_or_default();
         hosts.extend(programs.iter().map(|(name, _)| name.clone()));
-        let published = pairs("--publish", &settings.publish, "=", "PORT=NAME:PORT")?;
-        let published = published.into_iter().map(|(port, address)| {
-            let is_address =
-                address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-            let own = port.parse().ok().filter(|port| *port > 0 && is_address);
-            Ok((
-                own.ok_or(format!(
-                    "--publish {port}={address}: expected, for example, 8080=api:80"
-                ))?,
-                address,
-            ))
-        });
-        let published = published.collect::<Result<Vec<_>, String>>()?;
-        check_names(settings, &hosts, &published)?;
+        check_names(settings, &hosts)?;
         let builder = builder(settings, hosts.len())?;
-        Ok(Plan { settings, compose, programs, published, site, builder })
+        Ok(Plan { settings, compose, programs, site, builder })
     }
 
     pub async fn run(&self, sim: Sim, kinds: &[Chaos]) -> sim::Result {
@@ -131,7 +118,9 @@ impl<'a> Plan<'a> {
         for (name, program) in &self.programs {
             stack.add(name, program).await?;
         }
-        self.published.iter().for_each(|(port, address)| stack.publish(*port, address));
+        for Publication { port, host, target } in &settings.publish {
+            stack.publish(port.get(), &format!("{host}:{target}"));
+        }
         for host in stack.services() {
             if settings.allow_worker_crashes.iter().any(|name| is_host_of(&host, name)) {
                 sim.allow_worker_crashes(&host);
@@ -176,29 +165,18 @@ impl<'a> Plan<'a> {
 
 /// Returns the servers of `--postgres` and `--redis`, and adds their variables.
 fn servers(settings: &Settings, site: &mut Site) -> Result<Vec<(String, Program)>, String> {
-    let mut options = Vec::new();
-    for (name, setting) in pairs("--setting", &settings.setting, ":", "NAME:KEY=VALUE")? {
-        let (key, value) = pairs("--setting", &[setting], "=", "NAME:KEY=VALUE")?.remove(0);
-        if !key.bytes().all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
-            || value.contains(['\n', '\r'])
-        {
-            return Err(format!(
-                "--setting: {key:?} is not the name of a setting, or its value has several lines"
-            ));
-        }
-        options.push((name, key, value));
-    }
-    let mut commands = pairs("--prepare", &settings.prepare, "=", "NAME=COMMAND")?;
+    let (mut options, mut commands) = (settings.setting.clone(), settings.prepare.clone());
     let url_variable = |name: &str| format!("{}_URL", name.to_uppercase().replace(['-', '.'], "_"));
     let mut servers = Vec::new();
     for (index, text) in settings.postgres.iter().enumerate() {
         let (name, path) = text
             .split_once('=')
             .map_or((&**text, None), |(name, path)| (name, Some(Path::new(path))));
-        let mut postgres = Postgres::new();
+        let mut postgres = Postgres::new().worded(&CommandLine);
         let (mut user, mut database, mut port) =
             ["postgres", "postgres", "5432"].map(str::to_owned).into();
-        for (_, key, value) in options.extract_if(.., |it| it.0 == name) {
+        for ServerSetting { setting, .. } in options.extract_if(.., |it| it.host == name) {
+            let Pair { name: key, value } = setting;
             match &*key {
                 "user" => user = value,
                 "database" => database = value,
@@ -206,11 +184,11 @@ fn servers(settings: &Settings, site: &mut Site) -> Result<Vec<(String, Program)
                 _ => postgres = postgres.set(&key.replace('-', "_"), value),
             }
         }
-        postgres = postgres.user(&user).database(&database).set("port", &port);
-        // SQLAlchemy knows only this scheme.
-        let url = |host| postgres.url(host).replacen("postgres:", "postgresql:", 1);
-        let (public, private) =
-            (url(name), url("127.0.0.1").replace(&format!(":{port}/"), ":5432/"));
+        postgres = postgres.user(&user).database(&database);
+        // The server has the default port while it is prepared. SQLAlchemy knows only this scheme.
+        let private = postgres.url_with("postgresql", "127.0.0.1");
+        postgres = postgres.set("port", &port);
+        let public = postgres.url_with("postgresql", name);
         let variables = |url: &String, host, port| {
             let usual = [
                 ("DATABASE_URL", &**url),
@@ -233,7 +211,7 @@ fn servers(settings: &Settings, site: &mut Site) -> Result<Vec<(String, Program)
         };
         let mut before_start = site.clone();
         before_start.set(variables(&private, "127.0.0.1", "5432"));
-        for (_, line) in commands.extract_if(.., |it| it.0 == name) {
+        for Pair { value: line, .. } in commands.extract_if(.., |it| it.name == name) {
             postgres = postgres.prepare(before_start.program(&shell(&line)).named("--prepare"));
         }
         site.set(variables(&public, name, &port).into_iter().take(if index == 0 {
@@ -247,18 +225,18 @@ fn servers(settings: &Settings, site: &mut Site) -> Result<Vec<(String, Program)
         // Whether the loss of Redis's data is a fault depends on the deployment, so a user has to ask for it.
         let durable = Redis::new().set("appendonly", "yes").set("appendfsync", "always");
         let redis = options
-            .extract_if(.., |it| it.0 == *name)
-            .fold(durable, |redis, it| redis.set(&it.1, it.2));
+            .extract_if(.., |it| it.host == *name)
+            .fold(durable, |redis, it| redis.set(&it.setting.name, it.setting.value));
         let names =
             [url_variable(name)].into_iter().chain((index == 0).then(|| "REDIS_URL".to_owned()));
         site.set(names.map(|variable| (variable, redis.url(name))));
         servers.push((name.clone(), redis.into()));
     }
     match (options.first(), commands.first()) {
-        (Some((name, ..)), _) => {
+        (Some(ServerSetting { host: name, .. }), _) => {
             Err(format!("--setting: there is no --postgres or --redis {name:?}"))
         }
-        (_, Some((name, _))) => Err(format!("--prepare: there is no --postgres {name:?}")),
+        (_, Some(Pair { name, .. })) => Err(format!("--prepare: there is no --postgres {name:?}")),
         _ => Ok(servers),
     }
 }
@@ -302,11 +280,7 @@ fn builder(settings: &Settings, hosts: usize) -> Result<Builder, String> {
     Ok(builder.cpu_limit(settings.busy_limit.map_or(BUSY_LIMIT, |time| time.0)))
 }
 
-fn check_names(
-    settings: &Settings,
-    hosts: &[String],
-    published: &[(u16, String)],
-) -> Result<(), String> {
+fn check_names(settings: &Settings, hosts: &[String]) -> Result<(), String> {
     for (index, name) in hosts.iter().enumerate() {
         name_problem(name).map_or(Ok(()), Err)?;
         let is_reserved = ["test", "localhost", "suite-again", "suite-check"].contains(&&**name)
@@ -321,8 +295,7 @@ fn check_names(
     let Settings { within, check_in, spare, allow_worker_crashes, .. } = settings;
     let named =
         within.iter().chain(check_in).chain(spare).chain(allow_worker_crashes).map(String::as_str);
-    let mut named =
-        named.chain(published.iter().filter_map(|(_, address)| Some(address.rsplit_once(':')?.0)));
+    let mut named = named.chain(settings.publish.iter().map(|it| it.host.as_str()));
     match named.find(|name| !hosts.iter().any(|host| is_host_of(host, name))) {
         Some(name) => {
             Err(format!("there is no service {name:?}; expected one of {}", hosts.join(", ")))
@@ -339,19 +312,4 @@ fn is_host_of(host: &str, service: &str) -> bool {
 
 fn shell(line: &str) -> [String; 3] {
     ["sh", "-c", line].map(str::to_owned)
-}
-
-fn pairs(
-    option: &str,
-    texts: &[String],
-    separator: &str,
-    form: &str,
-) -> Result<Vec<(String, String)>, String> {
-    let split = |text: &String| match text.split_once(separator) {
-        Some((name, value)) if !name.trim().is_empty() && !text.contains('\0') => {
-            Ok((name.trim().to_owned(), value.to_owned()))
-        }
-        _ => Err(format!("{option} {text:?}: expected {form}")),
-    };
-    texts.iter().map(split).collect()
 }

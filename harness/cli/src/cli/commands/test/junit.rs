@@ -2,6 +2,8 @@
 //!
 //! CI systems keep only the first of several cases with one name, so a name has the test, its shard and the finding.
 
+use anatomy::sim::command::Secrets;
+
 use super::verdict::{Finding, Verdict};
 use crate::cli::commands::junit::{Case, opening_tag, suite};
 use crate::cli::commands::search;
@@ -34,6 +36,9 @@ pub fn of(verdict: &Verdict, name: &str, seconds: f64) -> String {
 
 /// Returns the result of a command line that has ended with this error.
 pub fn of_error(words: &[String], error: &str) -> String {
+    let mut secrets = Secrets::default();
+    secrets.learn_command(words);
+    let (words, error) = (secrets.mask_command(words), &secrets.mask(error));
     let message = error.lines().next().unwrap_or_default();
     let name = format!("anatomy {}", words[1]);
     suite(&name, vec![Case::error(&words.join(" "), message, error).of_type("usage")], 0.0)

@@ -1,15 +1,16 @@
 //! Confirms, shrinks and reports the failures of a search.
 
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::sync::atomic::Ordering;
 
 use super::Searcher;
 use crate::model::config::Detail;
-use crate::model::outcome::not_deterministic;
+use crate::model::outcome::{Reason, not_deterministic};
 use crate::model::schedule::Schedule;
+use crate::search::driver::finding::{Finding, Kind, Limit};
 use crate::search::driver::plan::dates;
 use crate::search::driver::shrink::{Failing, shrink};
-use crate::search::driver::summary::{Finding, Kind, Limit};
-use crate::search::driver::trial::{Status, Trial};
+use crate::search::driver::trial::{INTERRUPTED, Status, Trial, Verdict};
 
 impl Searcher<'_> {
     pub(super) fn is_new_failure(&self, trial: &Trial) -> bool {
@@ -22,12 +23,16 @@ impl Searcher<'_> {
     /// Shrinks a failure, and reports it from one more run.
     pub(super) fn investigate(&mut self, failing: Failing) -> ControlFlow<()> {
         let Searcher { executor, task, .. } = *self;
-        if self.fails_on_other_days(&failing.schedule) {
+        let Some(is_expired) = self.fails_on_other_days(&failing.schedule) else {
+            return Break(());
+        };
+        if is_expired {
             self.outcome.summary.expired.extend(failing.schedule.crossing.map(|it| it.date()));
             return Continue(());
         }
         let run = self.outcome.summary.runs;
-        (executor.on_failure)(run, &failing.schedule, failing.trial.failure().unwrap_or_default());
+        let message = failing.trial.secrets.mask(failing.trial.failure().unwrap_or_default());
+        (executor.on_failure)(run, &failing.schedule, &message);
         let text = format!("shrinking the failure of run {run} ({})", failing.schedule.one_line());
         (executor.show_status)(Status { runs: run, text });
         let symptom = failing.trial.symptom();
@@ -38,28 +43,34 @@ impl Searcher<'_> {
         };
         let (minimal, is_complete) = shrink(executor, task, failing, &is_wanted, self.deadline);
         let kind = match () {
+            () if INTERRUPTED.load(Ordering::Relaxed) => Kind::NotShrunk { run, by: Limit::Signal },
             () if self.deadline.has_passed() => Kind::NotShrunk { run, by: Limit::Time },
             () if !is_complete => Kind::NotShrunk { run, by: Limit::Runs },
             () => Kind::Found { run },
         };
         let mut schedule = minimal.to_pin(executor, task);
         let mut again = executor.run_one(&schedule, Detail::REPORT);
-        if !is_wanted(&again) && schedule != minimal.schedule {
+        if !again.as_ref().is_some_and(is_wanted) && schedule != minimal.schedule {
             schedule = minimal.schedule;
             again = executor.run_one(&schedule, Detail::REPORT);
         }
+        // After an interruption, the report has to do without the messages.
+        let again = again.unwrap_or_else(|| minimal.trial.clone());
         self.check_repeats(&schedule, &minimal.trial, &again)?;
         self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
-        let end = self.report(kind, &schedule, again.failure().map(str::to_owned), &again);
+        let end = self.report(kind, &schedule, again.reason().cloned(), &again);
         let finding = self.outcome.findings.last().filter(|_| end.is_break());
         if finding.is_none_or(executor.on_finding) { Continue(()) } else { end }
     }
 
-    /// A crossing is not to blame for a certificate that has expired by then.
-    fn fails_on_other_days(&self, schedule: &Schedule) -> bool {
-        let fails =
-            |control: &Schedule| self.executor.run_one(control, Detail::RESULT).failure().is_some();
-        dates::controls(schedule).iter().any(fails)
+    /// A crossing is not to blame for a certificate that has expired by then. Returns `None` after an interruption.
+    fn fails_on_other_days(&self, schedule: &Schedule) -> Option<bool> {
+        for control in dates::controls(schedule) {
+            if self.executor.run_one(&control, Detail::RESULT)?.failure().is_some() {
+                return Some(true);
+            }
+        }
+        Some(false)
     }
 
     pub(super) fn check_repeats(
@@ -79,18 +90,24 @@ impl Searcher<'_> {
         &mut self,
         kind: Kind,
         schedule: &Schedule,
-        failure: Option<String>,
+        failure: Option<impl Into<Reason>>,
         trial: &Trial,
     ) -> ControlFlow<()> {
-        let Some(message) = failure else { return Continue(()) };
+        let Some(reason) = failure else { return Continue(()) };
         self.outcome.output += &trial.output;
         let schedule = trial.trace.with_real_ends(schedule);
-        self.outcome.findings.push(Finding {
+        let secrets = if let Verdict::Failed(_) = trial.verdict {
+            &trial.secrets
+        } else {
+            &self.task.secrets
+        };
+        self.outcome.findings.push(Finding::new(
             kind,
             schedule,
-            message,
-            timeline: trial.timeline.clone(),
-        });
+            reason.into(),
+            &trial.timeline,
+            secrets,
+        ));
         Break(())
     }
 }

@@ -22,6 +22,7 @@ use super::start::Start;
 use crate::hosts::names::names;
 use crate::hosts::units::units;
 use crate::model::error::Result;
+use crate::model::naming::TEST_HOST;
 use crate::state::world;
 use file::{Condition, Project};
 use services::{Health, Planned};
@@ -140,6 +141,10 @@ fn start_hosts(service: &Planned) -> Vec<watch::Receiver<Start>> {
     let starts = service.hosts.iter().map(start).collect();
     for alias in &service.aliases {
         names().add_addresses(alias, service.hosts.iter().map(|host| world().ip(host)));
+    }
+    // Otherwise that name would lead to the test's own host.
+    if let Some(host) = service.hosts.first().filter(|_| service.name == TEST_HOST) {
+        names().point(TEST_HOST, host);
     }
     starts
 }

@@ -9,6 +9,7 @@ use jiff::SignedDuration;
 
 use super::Compose;
 use super::file::{Condition, Content, Grant, Project, Service, Volume};
+use crate::model::naming::TEST_HOST;
 use crate::servers::programs::Program;
 use crate::servers::programs::image::{Mount, Source};
 
@@ -42,7 +43,7 @@ impl Planned {
         let image = program.contained().load_here()?;
         let name = name.to_lowercase();
         let hosts = match service.deploy.replicas.or(service.scale).unwrap_or(1) {
-            1 => vec![name.clone()],
+            1 if name != TEST_HOST => vec![name.clone()],
             count => (1..=count).map(|number| format!("{name}-{number}")).collect(),
         };
         let links =

@@ -1,231 +1,248 @@
-//! Forwards HTTP/1 requests, and repeats those that are safe to repeat.
+//! Forwards HTTP/1 requests, and repeats those that are safe to repeat. Without a fault, it changes nothing.
 
-use std::cell::{Cell, RefCell};
-use std::io;
-use std::rc::Rc;
+use std::future::pending;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures_util::{StreamExt, stream};
 use harness_env::pattern::matches_pattern;
-use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE};
-use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
-use hyper::body::{Body as _, Frame, Incoming};
-use hyper::client::conn::http1::SendRequest;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use serde_json::Value;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::time::sleep;
 
+use super::framing::{Head, Message};
+use super::log::Request;
+use super::refusals::{self, Reading};
 use super::relay::relay;
-use super::{Destination, Gateway, spawn};
+use super::transfer::{Attempt, Peer, State, Upload};
+use super::{Destination, Gateway};
 use crate::model::message::{hide, without_ids};
+use crate::model::suite::{Protocol, Refusal, Role};
 use crate::state::disturbance::{Lasting, disturbance};
 use crate::state::report::report;
-use crate::state::world;
+use crate::state::{config, world};
 
-/// A body without a length that pauses this long is a stream. What has come is then passed on.
-const STREAM_PAUSE: Duration = Duration::from_millis(20);
 /// An imitation leaves out shorter delays.
 const DELAY_MIN: Duration = Duration::from_millis(50);
+/// In an outage, further requests with one name take a second each, so that endless retries reach the suite's timeout.
+const QUICK_REFUSALS: usize = 50;
+const READING_METHODS: [&str; 5] = ["GET", "HEAD", "OPTIONS", "QUERY", "TRACE"];
 
-type Body = StreamBody<stream::LocalBoxStream<'static, hyper::Result<Frame<Bytes>>>>;
+/// Serves one connection of the suite.
+struct Proxy<'a> {
+    gateway: &'a Gateway,
+    to: &'a Destination,
+    idle: Option<Peer>,
+    waited: Duration,
+}
 
-pub(super) fn is_request(start: &[u8]) -> bool {
-    let mut request = httparse::Request::new(&mut []);
-    let parsed = request.parse(start);
-    request.method.is_some() && matches!(parsed, Ok(_) | Err(httparse::Error::TooManyHeaders))
+/// What follows an exchange.
+enum Next {
+    Request,
+    Tunnel,
+    Close,
 }
 
 /// `waited` is the time that the server has taken to accept its connection.
 pub(super) async fn serve(
-    gateway: &Rc<Gateway>,
+    gateway: &Gateway,
     (client, server): (TcpStream, TcpStream),
-    to: Destination,
+    to: &Destination,
     waited: Duration,
-) {
-    let idle = handshake(server).await.ok().into();
-    let proxy = &Proxy { gateway: gateway.clone(), to, idle, waited: waited.into() };
-    let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.preserve_header_case(true).auto_date_header(false);
-    let service = service_fn(|request| proxy.answer(request));
-    // The log has whatever has gone wrong.
-    _ = builder.serve_connection(TokioIo::new(client), service).with_upgrades().await;
-}
-
-async fn handshake(server: TcpStream) -> io::Result<SendRequest<Full<Bytes>>> {
-    let mut builder = hyper::client::conn::http1::Builder::new();
-    let handshake = builder.preserve_header_case(true).handshake(TokioIo::new(server));
-    let (sender, connection) = handshake.await.map_err(io::Error::other)?;
-    spawn(connection.with_upgrades());
-    Ok(sender)
-}
-
-/// Serves one connection of the suite.
-struct Proxy {
-    gateway: Rc<Gateway>,
-    to: Destination,
-    idle: RefCell<Option<SendRequest<Full<Bytes>>>>,
-    waited: Cell<Duration>,
-}
-
-struct Answer {
-    response: Response<Body>,
-    is_error: bool,
-}
-
-impl Proxy {
-    /// An error closes the suite's connection.
-    async fn answer(&self, request: Request<Incoming>) -> io::Result<Response<Body>> {
-        let (mut head, body) = request.into_parts();
-        let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
+) -> io::Result<()> {
+    let mut proxy = Proxy { gateway, to, idle: Some(Peer::new(server)), waited };
+    let mut client = Peer::new(client);
+    while let Some(mut request) = proxy.next_request(&mut client).await? {
         // Java's client offers HTTP/2, which would hide all errors.
-        if head.headers.get(UPGRADE).is_some_and(|it| it == "h2c") {
-            head.headers.remove(UPGRADE);
+        if request.head.field("upgrade") == Some("h2c") {
+            request.remove_field("upgrade");
         }
-        let mut request = Request::from_parts(head, Full::new(body));
-        let upgrade = hyper::upgrade::on(&mut request);
-        let (began, _waiting) = (world().now() - self.waited.take(), self.gateway.log.wait());
-        let (index, entry) =
-            self.gateway.log.request(began, label(&request), !request.method().is_safe());
-        let script =
-            self.gateway.script(|pass, counts| Some((pass.exchanges.get(index)?.clone(), counts)));
+        let (head, upload) = (request.head.clone(), Upload::new(request));
+        let next = match head.method.is_empty() {
+            true => Next::Tunnel,
+            false => tokio::select! {
+                biased;
+                () = upload.receive(&mut client.input) => Next::Close,
+                next = proxy.answer(&head, &upload, &mut client.output) => next?,
+            },
+        };
+        match next {
+            Next::Request => {}
+            Next::Close => break,
+            Next::Tunnel => {
+                relay(gateway, client.into_stream(), proxy.server().await?.into_stream(), to).await;
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Proxy<'_> {
+    /// Returns `None` if either side has ended the connection.
+    async fn next_request(&mut self, client: &mut Peer) -> io::Result<Option<Message>> {
+        loop {
+            if let Some(request) = Message::request(&mut client.input.bytes) {
+                return Ok(Some(request));
+            }
+            let farewell = async {
+                let Some(server) = &mut self.idle else { return pending().await };
+                _ = server.input.fill().await;
+                server.input.bytes.split()
+            };
+            tokio::select! {
+                biased;
+                bytes = farewell => {
+                    // A fault can be its cause, which the suite is not to notice.
+                    if disturbance().borrow().first_start().is_none() {
+                        return client.output.write_all(&bytes).await.map(|()| None);
+                    }
+                    self.idle = None;
+                }
+                has_more = client.input.fill() => if !has_more? { return Ok(None) },
+            }
+        }
+    }
+
+    async fn server(&mut self) -> io::Result<Peer> {
+        match self.idle.take() {
+            Some(server) => Ok(server),
+            None => self.gateway.connect(self.to).await.map(Peer::new),
+        }
+    }
+
+    /// An error closes the suite's connection.
+    async fn answer(
+        &mut self,
+        head: &Head,
+        upload: &Upload,
+        client: &mut OwnedWriteHalf,
+    ) -> io::Result<Next> {
+        let (began, waiting) =
+            (world().now() - std::mem::take(&mut self.waited), self.gateway.log.wait());
+        let label = hide(&without_ids(&format!("{} {}", head.method, head.path)));
+        let request =
+            self.gateway.log.request(began, label, !READING_METHODS.contains(&&*head.method));
+        self.gateway.log.speaks(Protocol::Http);
+        if matches!(config().guidance.role, Role::Outage) {
+            sleep(Duration::from_secs((request.refusal.earlier >= QUICK_REFUSALS).into())).await;
+            return refuse(500, client).await;
+        }
+        let script = self
+            .gateway
+            .script(|pass, arrive| Some((pass.exchanges.get(request.index)?.clone(), arrive)));
+        let (script, failed_attempts_arrive) = script.unwrap_or_default();
         // Nobody knows whether the time has passed before or after the request's effect.
         let delay = async || {
-            if let Some((exchange, _)) = script.as_ref().filter(|(it, _)| it.delay >= DELAY_MIN) {
+            if script.delay >= DELAY_MIN {
                 let _fault = Lasting::begin(None);
-                sleep(exchange.delay).await;
+                sleep(script.delay).await;
             }
         };
         delay().await;
-        let mut result = match &script {
-            Some((exchange, false)) if exchange.is_error => {
-                Err(io::ErrorKind::ConnectionReset.into())
-            }
-            _ => self.forward(&request, || entry.update(|it| it.is_repeated = true)).await,
-        };
+        let failed_attempts = script.repeats + u32::from(script.is_error);
+        for _ in (0..failed_attempts).filter(|_| failed_attempts_arrive) {
+            let server = self.server().await?;
+            _ = self.gateway.in_time(upload.attempt(server, client, true)).await;
+        }
+        if script.is_error {
+            delay().await;
+            return refuse(script.status.ok_or(ErrorKind::ConnectionReset)?, client).await;
+        }
+        let (mut attempt, is_error) = self.forward(head, upload, client, &request).await?;
         delay().await;
-        if let Some((exchange, _)) = script.filter(|(it, _)| it.is_error) {
-            let mut response = Response::new(StreamBody::new(stream::empty().boxed_local()));
-            let status = exchange.status.ok_or(io::ErrorKind::ConnectionReset)?;
-            *response.status_mut() = StatusCode::from_u16(status).expect("a server has sent it");
-            result = Ok(Answer { response, is_error: true });
+        // An imitation ends the connection in place of a broken response.
+        let status = (attempt.state != State::Broken).then_some(attempt.response.head.status);
+        request.entry.update(|it| (it.status, it.is_error) = (status, is_error));
+        let Request { entry, refusal, .. } = request;
+        drop((entry, waiting));
+
+        let stream =
+            (attempt.state == State::Streaming).then(|| self.gateway.log.subscription(self.to));
+        upload.deliver(&mut attempt, client).await?;
+        match stream {
+            Some(stream) if attempt.state == State::Broken => stream.note("was closed"),
+            Some(stream) if self.is_error(&attempt, refusal) => {
+                stream.note("has returned an error")
+            }
+            _ => {}
         }
-        let Answer { mut response, is_error } = result?;
-        entry.update(|it| (it.status, it.is_error) = (Some(response.status().as_u16()), is_error));
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            let (gateway, to, server) =
-                (self.gateway.clone(), self.to.clone(), hyper::upgrade::on(&mut response));
-            spawn(async move {
-                relay(&gateway, TokioIo::new(upgrade.await?), TokioIo::new(server.await?), &to)
-                    .await;
-                hyper::Result::Ok(())
-            });
-        }
-        Ok(response)
+        let next = match () {
+            () if attempt.response.head.opens_tunnel(&head.method) => Next::Tunnel,
+            () if upload.keeps_connection(&attempt.response) => Next::Request,
+            () => Next::Close,
+        };
+        self.idle = upload.reuse(attempt);
+        Ok(next)
     }
 
+    /// Returns the last attempt, and whether its response is an error.
     async fn forward(
-        &self,
-        request: &Request<Full<Bytes>>,
-        on_repeat: impl Fn(),
-    ) -> io::Result<Answer> {
-        let is_safe = is_safe(request, &self.gateway.rules.repeats);
-        let mut repeats = 0;
+        &mut self,
+        head: &Head,
+        upload: &Upload,
+        client: &mut OwnedWriteHalf,
+        request: &Request,
+    ) -> io::Result<(Attempt, bool)> {
+        let (gateway, mut repeats) = (self.gateway, 0);
         loop {
-            let sender = self.sender().await?;
-            let result = self.gateway.in_time(self.attempt(sender, request.clone())).await;
+            let server = self.server().await?;
+            let has_stopped = self.to.watch_server();
+            let result = gateway.in_time(upload.attempt(server, client, repeats > 0)).await;
             let problem = match &result {
-                Ok(Answer { is_error: false, .. }) => return result,
-                Ok(answer) => format!("an error with status {}", answer.response.status().as_u16()),
                 Err(_) => "no answer".to_owned(),
+                // Only the end of the connection ends some bodies, so a crash can cut them unnoticed.
+                Ok(it)
+                    if it.state == State::Broken
+                        || it.response.ends_with_connection() && has_stopped() =>
+                {
+                    "a part of an answer".to_owned()
+                }
+                Ok(it) if self.is_error(it, request.refusal.clone()) => {
+                    format!("an error with status {}", it.response.head.status)
+                }
+                Ok(_) => return Ok((result?, false)),
             };
-            let line = hide(&format!("{} {}", request.method(), request.uri().path()));
-            if !is_safe || !self.gateway.wait_to_repeat(repeats).await {
-                report().detail(format!("{} gets {problem} for {line}", self.gateway.host));
-                return result;
+            let line = hide(&format!("{} {}", head.method, head.path));
+            if !is_safe(head, &gateway.rules.repeats) || !gateway.wait_to_repeat(repeats).await {
+                report().detail(format!("{} gets {problem} for {line}", gateway.host));
+                return Ok((result?, true));
             }
             report().detail(format!("the gateway repeats {line} after {problem}"));
-            on_repeat();
             repeats += 1;
+            request.entry.update(|it| it.repeats = repeats);
         }
     }
 
-    async fn sender(&self) -> io::Result<SendRequest<Full<Bytes>>> {
-        if let Some(mut sender) = self.idle.take()
-            && sender.ready().await.is_ok()
-        {
-            return Ok(sender);
+    /// `refusal` names the request.
+    fn is_error(&self, attempt: &Attempt, refusal: Refusal) -> bool {
+        let log = &self.gateway.log;
+        match refusals::read(&attempt.response) {
+            Reading::Refusal(text) => log.is_error(Refusal { text, ..refusal }),
+            Reading::Unreadable if attempt.state == State::Complete => {
+                log.connection(self.to, None)
+                    .note("can hide errors in a response that cannot be read");
+                false
+            }
+            Reading::Unreadable | Reading::Answer => false,
         }
-        handshake(self.gateway.connect(&self.to).await?).await
-    }
-
-    async fn attempt(
-        &self,
-        mut sender: SendRequest<Full<Bytes>>,
-        request: Request<Full<Bytes>>,
-    ) -> io::Result<Answer> {
-        let began = world().now();
-        let (head, mut body) =
-            sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-        let has_length = head.headers.contains_key(CONTENT_LENGTH) || body.is_end_stream();
-        let mut frames = Vec::new();
-        let is_stream = loop {
-            match timeout(STREAM_PAUSE, body.frame()).await {
-                Ok(Some(frame)) => frames.push(frame.map_err(io::Error::other)?),
-                Ok(None) => break false,
-                Err(_) if has_length || disturbance().borrow().is_active() => {}
-                Err(_) => break true,
-            }
-        };
-        self.idle.replace(Some(sender));
-        // Only the end of the connection ends such a body, so a fault can cut it unnoticed.
-        let can_be_cut = !has_length
-            && !head.headers.contains_key(TRANSFER_ENCODING)
-            && disturbance().borrow().calm_at(Duration::from_nanos(1)) > began;
-        let bytes = Vec::from_iter(frames.iter().filter_map(Frame::data_ref).flatten().copied());
-        let is_error = can_be_cut || is_error(head.status, &bytes);
-        let entry = is_stream.then(|| self.gateway.log.connection(&self.to, None));
-        entry.iter().for_each(|entry| entry.update(|it| it.is_subscription = true));
-        let rest = BodyStream::new(body).inspect(move |frame| {
-            if let (Some(entry), Err(_)) = (&entry, frame) {
-                entry.update(|it| it.error = Some((world().now(), "was closed")));
-            }
-        });
-        let body = StreamBody::new(stream::iter(frames).map(Ok).chain(rest).boxed_local());
-        Ok(Answer { response: Response::from_parts(head, body), is_error })
     }
 }
 
-fn is_safe<B>(request: &Request<B>, patterns: &[(String, bool)]) -> bool {
-    let (method, headers) = (request.method(), request.headers());
-    let line = format!("{method} {}", request.uri().path());
-    let named =
-        patterns.iter().rfind(|(it, _)| matches_pattern(it, &line) || it == method.as_str());
-    let is_conditional = headers.keys().any(|name| name.as_str().starts_with("if-"));
-    let by_standard = method.is_safe()
-        || ([Method::PUT, Method::DELETE].contains(method) && !is_conditional)
-        || headers.contains_key("idempotency-key");
+async fn refuse(status: u16, client: &mut OwnedWriteHalf) -> io::Result<Next> {
+    let response =
+        format!("HTTP/1.1 {status} Error\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+    client.write_all(response.as_bytes()).await.map(|()| Next::Close)
+}
+
+fn is_safe(head: &Head, patterns: &[(String, bool)]) -> bool {
+    let line = format!("{} {}", head.method, head.path);
+    let named = patterns.iter().rfind(|(it, _)| matches_pattern(it, &line) || *it == head.method);
+    let is_conditional = head.fields.iter().any(|(name, _)| name.starts_with("if-"));
+    let by_standard = READING_METHODS.contains(&&*head.method)
+        || (["PUT", "DELETE"].contains(&&*head.method) && !is_conditional)
+        || head.field("idempotency-key").is_some();
     named.map_or(by_standard, |(_, is_safe)| *is_safe)
-}
-
-/// Returns whether a response says that the service could not do its work. GraphQL and JSON-RPC say so in its body.
-fn is_error(status: StatusCode, body: &[u8]) -> bool {
-    let names_error = |document: Value| {
-        [&document["error"], &document["errors"][0]]
-            .iter()
-            .any(|it| it.is_object() || it.as_str().is_some_and(|it| !it.is_empty()))
-    };
-    status.is_server_error()
-        || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status)
-        || (status.is_success() && serde_json::from_slice(body).is_ok_and(names_error))
-}
-
-/// Returns a pattern for the request, without the IDs in its path.
-fn label<B>(request: &Request<B>) -> String {
-    hide(&without_ids(&format!("{} {}", request.method(), request.uri().path())))
 }
 
 #[test]
@@ -243,28 +260,8 @@ fn only_idempotent_and_named_requests_are_repeated() {
         ("POST", "/search/a", "host", true),
         ("PATCH", "/a", "host", true),
     ] {
-        let request =
-            Request::builder().method(method).uri(path).header(header, "x").body(()).unwrap();
-        assert_eq!(is_safe(&request, &patterns), expected, "{method} {path} {header}");
-    }
-}
-
-#[test]
-fn error_is_a_status_or_a_key_of_the_body() {
-    for (status, body, expected) in [
-        (503, "", true),
-        (429, "", true),
-        (404, r#"{"error": "no such order"}"#, false),
-        (200, r#"{"errors": [{"message": "down"}], "data": null}"#, true),
-        (200, r#"{"error": {"code": -32603}}"#, true),
-        (200, r#"{"errors": [], "error": null}"#, false),
-        (200, r#"{"error": "", "errors": 0}"#, false),
-        (200, "[1]", false),
-    ] {
-        assert_eq!(
-            is_error(StatusCode::from_u16(status).unwrap(), body.as_bytes()),
-            expected,
-            "{body}"
-        );
+        let text = format!("{method} {path} HTTP/1.1\r\n{header}: x\r\n\r\n");
+        let request = Message::request(&mut text.as_str().into()).expect("a request");
+        assert_eq!(is_safe(&request.head, &patterns), expected, "{text}");
     }
 }

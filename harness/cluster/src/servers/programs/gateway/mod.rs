@@ -2,15 +2,26 @@
 //! the errors that reach it all the same.
 //!
 //! A gateway runs on the suite's host. It listens on the published ports, and takes the suite's connections to the
-//! services' own addresses too. `http` repeats requests, `relay` passes on other protocols, and `pace` is the suite's clock.
-//! `log` has what the suite has experienced.
+//! services' own addresses too.
+//!
+//! | module | content |
+//! |---|---|
+//! | `http` | repeats requests |
+//! | `transfer`, `framing`, `refusals` | the bytes of an exchange, the ends of its messages, and its errors |
+//! | `relay` | passes on other protocols |
+//! | `pace` | the suite's clock |
+//! | `log` | what the suite has experienced |
 
+mod framing;
 mod http;
 mod log;
 pub(super) mod pace;
+mod refusals;
 mod relay;
+mod transfer;
 
-use std::collections::BTreeMap;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -30,12 +41,12 @@ use crate::hosts::clients;
 use crate::hosts::launch::{erase, start_host};
 use crate::hosts::machines::machines;
 use crate::model::error::Result;
-use crate::model::suite::{Pass, Role};
+use crate::model::outcome::Reason;
+use crate::model::suite::{Pass, Protocol, Refusal, Role};
+use crate::model::wording::Phrase;
 use crate::state::disturbance::{Disturbance, disturbance};
 use crate::state::{config, world};
 
-/// How many times longer a [patient run](Role::Patient) waits.
-const PATIENCE: u32 = 10;
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 /// A pool can find a dead connection long after a fault, so this many repeats are always allowed.
 const REPEATS_MIN: u32 = 3;
@@ -65,14 +76,6 @@ pub(crate) struct Rules {
     pub timeout: Duration,
 }
 
-impl Rules {
-    /// Returns the time for a recovery in this run.
-    pub fn patience(&self) -> Duration {
-        let is_patient = matches!(config().guidance.role, Role::Patient);
-        self.recovery_time * if is_patient { PATIENCE } else { 1 }
-    }
-}
-
 /// The port of a service.
 #[derive(Clone)]
 pub(crate) struct Destination {
@@ -83,6 +86,16 @@ pub(crate) struct Destination {
 impl Destination {
     fn current_address(&self) -> SocketAddr {
         SocketAddr::new(machines().follow(self.address.ip()), self.address.port())
+    }
+
+    /// Returns a function that says whether its present program has stopped since, in a run with faults.
+    fn watch_server(&self) -> impl Fn() -> bool + use<> {
+        let servers = programs().servers.borrow().clone();
+        let server = servers.into_iter().find(|(host, _)| world().ip(host) == self.address.ip());
+        move || {
+            server.as_ref().is_some_and(|(_, program)| program.strong_count() == 0)
+                && disturbance().borrow().first_start().is_some()
+        }
     }
 }
 
@@ -104,6 +117,8 @@ pub(crate) struct Gateway {
     destinations: BTreeMap<u16, Destination>,
     gate: watch::Sender<Gate>,
     log: Log,
+    /// Whether a request of the present command has still failed after the time for a recovery.
+    has_given_up: Cell<bool>,
 }
 
 impl Gateway {
@@ -126,6 +141,7 @@ impl Gateway {
             destinations,
             gate: watch::Sender::new(Gate::Unbound),
             log: Log::default(),
+            has_given_up: Cell::default(),
         });
         let own = gateway.clone();
         start_host(host, "", erase(async move |_| own.listen().await));
@@ -143,6 +159,11 @@ impl Gateway {
         self.gate.send_replace(Gate::Open);
     }
 
+    /// Makes these count as answers, like those of the baseline.
+    pub fn expect(&self, refusals: BTreeSet<Refusal>) {
+        self.log.expected.replace(refusals);
+    }
+
     async fn reach(&self, state: Gate) {
         _ = self.gate.subscribe().wait_for(|gate| *gate >= state).await;
     }
@@ -150,6 +171,7 @@ impl Gateway {
     /// Starts a command on its host at once.
     pub fn run(self: &Rc<Self>, program: &Program) -> impl Future<Output = Pass> + use<> {
         let (own, program) = (self.clone(), program.clone());
+        self.has_given_up.set(false);
         let client = clients::start(&self.host, async move |env| {
             let Rules { timeout, .. } = own.rules;
             let limit = async {
@@ -158,18 +180,19 @@ impl Gateway {
                 }
                 own.reach(Gate::Open).await;
                 sleep(timeout).await;
-                Disturbance::calm(own.rules.patience() + timeout).await;
+                Disturbance::calm(own.rules.recovery_time + timeout).await;
                 "has not ended"
             };
             let failure = tokio::select! {
                 biased;
                 result = driver::run(&program, &env, Purpose::Suite(&own)) => {
-                    result.err().map(|error| error.message().to_owned())
+                    result.err().map(|error| error.reason())
                 }
-                problem = limit => Some(format!(
-                    "{} {problem} within {timeout:?} of virtual time; see `Suite::timeout`",
-                    program.command.name
-                )),
+                problem = limit => Some(Reason::from(format!(
+                    "{} {problem} within {timeout:?} of virtual time; see {}",
+                    program.command.name,
+                    config().wording.say(Phrase::Timeout)
+                ))),
             };
             let first_start = disturbance().borrow().first_start().unwrap_or(Duration::MAX);
             Ok(Pass { failure, ..own.log.take(own.copy.map_or(Duration::ZERO, |_| first_start)) })
@@ -190,18 +213,19 @@ impl Gateway {
             .map(|(port, _)| *port);
         if port.is_none() {
             let to = Destination { name: to.to_string(), address: to };
+            self.log.speaks(Protocol::Other);
             // Nothing tells when it ends.
             std::mem::forget(self.log.connection(&to, Some("has bypassed the gateway")));
         }
         Some(SocketAddr::new(own, port?))
     }
 
-    /// Returns the pass that this run imitates, and whether its failed writes reach the service.
+    /// Returns the pass that this run imitates, and whether its failed attempts reach the service.
     fn script<T>(&self, read: impl FnOnce(&Pass, bool) -> Option<T>) -> Option<T> {
-        let Role::Imitation { of, failed_writes_count } = &config().guidance.role else {
+        let Role::Imitation { of, failed_attempts_arrive } = &config().guidance.role else {
             return None;
         };
-        read(&of.copies[self.copy?], *failed_writes_count)
+        read(&of.copies[self.copy?], *failed_attempts_arrive)
     }
 
     async fn listen(self: &Rc<Self>) -> Result {
@@ -224,7 +248,7 @@ impl Gateway {
         });
         self.reach(Gate::Open).await;
         client.set_nodelay(true)?;
-        if self.rules.is_plain {
+        if self.rules.is_plain && !matches!(config().guidance.role, Role::Outage) {
             let result = async {
                 tokio::io::copy_bidirectional(&mut client, &mut connect(&to).await?).await
             };
@@ -236,11 +260,11 @@ impl Gateway {
         let waited = world().now() - began;
         let is_http = tokio::select! {
             biased;
-            count = client.peek(&mut first) => http::is_request(&first[..count?]),
+            count = client.peek(&mut first) => framing::is_request(&first[..count?]),
             _ = server.peek(&mut greeting) => false,
         };
         if is_http {
-            http::serve(&self, (client, server), to, waited).await;
+            http::serve(&self, (client, server), &to, waited).await?;
         } else {
             relay::relay(&self, client, server, &to).await;
         }
@@ -254,6 +278,12 @@ impl Gateway {
         loop {
             match self.in_time(connect(to)).await {
                 Err(_) if self.wait_to_repeat(repeats).await => repeats += 1,
+                Err(error) => {
+                    if self.has_given_up.get() {
+                        self.log.note_closed(to);
+                    }
+                    return Err(error);
+                }
                 result => return result.inspect(|_| entry.update(|it| it.awaited = None)),
             }
         }
@@ -264,7 +294,7 @@ impl Gateway {
         let began = world().now();
         let overdue = async {
             _ = disturbance().subscribe().wait_for(|it| it.ended > 0 && it.last_end >= began).await;
-            Disturbance::calm(self.rules.patience() / 2).await;
+            Disturbance::calm(self.rules.recovery_time / 2).await;
         };
         tokio::select! {
             biased;
@@ -276,13 +306,19 @@ impl Gateway {
     /// Returns whether a failed attempt may be repeated. That waits for the end of the faults, because the first
     /// attempt could otherwise take effect after later writes, which no service can prevent.
     async fn wait_to_repeat(&self, repeats: u32) -> bool {
-        let calm = disturbance().borrow().calm_at(self.rules.patience());
-        if calm.is_zero() || (repeats >= REPEATS_MIN && world().now() >= calm) {
+        let deadline = || disturbance().borrow().calm_at(self.rules.recovery_time);
+        if deadline().is_zero() {
+            return false;
+        } else if world().now() >= deadline() && (repeats >= REPEATS_MIN || self.has_given_up.get())
+        {
+            self.has_given_up.set(true);
             return false;
         }
         Disturbance::calm(Duration::ZERO).await;
         world().deliver_delayed();
-        sleep(FIRST_BACKOFF * 2u32.pow(repeats.min(7))).await;
+        let backoff = FIRST_BACKOFF * 2u32.pow(repeats.min(7));
+        let left = deadline().checked_sub(world().now()).filter(|left| !left.is_zero());
+        sleep(left.map_or(backoff, |left| left.min(backoff))).await;
         true
     }
 }

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::{Gate, Gateway};
 use crate::model::suite::Role;
-use crate::state::config;
 use crate::state::disturbance::{Disturbance, disturbance};
+use crate::state::{config, world};
 
 const SLOWDOWN: u32 = 1000;
 /// It stands for the end of a wait that has none yet.
@@ -71,12 +71,19 @@ impl Pace {
     /// It has to be called in the instant of each [change](Self::changed).
     pub fn read(&mut self, clock: Clock) -> Clock {
         self.lag.advance(clock.elapsed);
-        let calm = self.faults.borrow_and_update().calm_at(self.rules.patience());
+        let calm = self.faults.borrow_and_update().calm_at(self.rules.recovery_time);
         let is_held = *self.gate.borrow_and_update() == Gate::Called;
         self.lag.slow_until = if is_held { Duration::MAX } else { calm };
         self.lag.is_stopped = *self.waits.borrow_and_update() > 0 || is_held;
-        let has_slow_wall = self.is_under_faults && matches!(config().guidance.role, Role::Patient);
-        let wall = if has_slow_wall { clock.wall - self.lag.lost } else { clock.wall };
+        let wall = match &config().guidance.role {
+            _ if !self.is_under_faults => clock.wall,
+            Role::Patient => clock.wall - self.lag.lost,
+            Role::Shifted { seconds, during } if during.contains(&world().now()) => {
+                let shift = Duration::from_secs_f64(seconds.abs());
+                if *seconds < 0.0 { clock.wall.saturating_sub(shift) } else { clock.wall + shift }
+            }
+            _ => clock.wall,
+        };
         Clock { elapsed: clock.elapsed - self.lag.lost, wall }
     }
 

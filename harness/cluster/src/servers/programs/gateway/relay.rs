@@ -1,13 +1,17 @@
 //! Passes on a connection that is not HTTP/1, and notes whatever can be an error.
 
+use std::cell::RefCell;
 use std::future::pending;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
+use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::log::Connection;
 use super::{Destination, Gateway};
-use crate::model::message::{Decoder, Sender};
+use crate::model::message::{Decoder, Effect, Sender, Subject, Turn, without_ids};
+use crate::model::suite::{Protocol, Refusal};
 use crate::state::world;
 
 const BUFFER_BYTES: usize = 16 << 10;
@@ -20,31 +24,48 @@ pub(super) async fn relay(
     server: impl AsyncRead + AsyncWrite,
     to: &Destination,
 ) {
-    let entry = gateway.log.connection(to, None);
-    entry.update(|it| it.is_subscription = true);
-    let note = |text| entry.update(|it| it.error = Some((world().now(), text)));
+    let entry = gateway.log.subscription(to);
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
         (split(client), split(server));
-    let (decoder, asked) =
-        (std::cell::RefCell::new(Decoder::default()), tokio::sync::watch::Sender::new(false));
+    let (decoder, asked) = (RefCell::new(Decoder::default()), watch::Sender::new(false));
+    // The name of the latest request.
+    let request = RefCell::new(String::new());
     let requests = async {
         let mut buffer = vec![0; BUFFER_BYTES];
         while let Ok(count @ 1..) = from_client.read(&mut buffer).await {
-            decoder.borrow_mut().decode(Sender::Client, &buffer[..count]);
+            let decoded = decoder.borrow_mut().decode(Sender::Client, &buffer[..count]);
+            let is_store = decoder.borrow().is_for_database();
+            gateway.log.speaks(if is_store { Protocol::Store } else { Protocol::Other });
+            match is_store.then(|| decoder.borrow().turn(decoded.as_ref(), &buffer[..count])) {
+                Some(Turn::Request(Subject { name, effect, .. })) => {
+                    if effect != Effect::None {
+                        entry.update(|it| it.write = Some(name.clone()));
+                    }
+                    request.replace(name);
+                }
+                Some(Turn::Setup | Turn::Commit) => request.borrow_mut().clear(),
+                Some(Turn::Rest) | None => {}
+            }
             asked.send_replace(true);
             _ = to_server.write_all(&buffer[..count]).await;
         }
         _ = to_server.shutdown().await;
     };
+    let is_error = |text: &&String| {
+        let request = format!("{}: {}", to.name, request.borrow());
+        gateway.log.is_error(Refusal { request, earlier: 0, text: without_ids(text) })
+    };
     let replies = async {
         let mut buffer = vec![0; BUFFER_BYTES];
         while let Ok(count @ 1..) = from_server.read(&mut buffer).await {
-            match decoder.borrow_mut().is_error(&buffer[..count]) {
-                None => note(
+            let refusals = decoder.borrow_mut().errors(&buffer[..count]);
+            match refusals.map(|all| all.iter().filter(is_error).count()) {
+                None => entry.note(
                     "can hide errors, because only HTTP/1, PostgreSQL and Redis without TLS are read",
                 ),
-                Some(true) => note("has returned an error"),
-                Some(false) => {}
+                Some(1..) => entry.note("has returned an error"),
+                Some(0) if decoder.borrow().is_in_transaction() => {}
+                Some(0) => entry.update(Connection::finish_write),
             }
             asked.send_replace(false);
             entry.update(|it| it.awaited = None);
@@ -73,8 +94,8 @@ pub(super) async fn relay(
         biased;
         // A client that has only closed its own direction still gets the replies.
         () = requests => replies.await,
-        () = &mut replies => note("was closed"),
-        () = cut => note("was closed"),
+        () = &mut replies => entry.note("was closed"),
+        () = cut => entry.note("was closed"),
         () = silence => {}
     }
 }

@@ -15,9 +15,6 @@ use std::path::Path;
 use directory::{Directory, Refusal};
 use tools::Tool;
 
-/// Ends every refusal.
-pub const REMEDY: &str = "run your migration command with `Postgres::prepare` instead";
-
 /// What a tool sends for one file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Migration {
@@ -35,8 +32,8 @@ pub enum Query {
     Split(String),
 }
 
-/// Returns the migrations in the order in which they run, all on one connection.
-pub fn read(path: &Path) -> Result<Vec<Migration>, String> {
+/// Returns the migrations in the order in which they run, all on one connection. `remedy` ends every refusal.
+pub fn read(path: &Path, remedy: &str) -> Result<Vec<Migration>, String> {
     let read = Directory::list(path).and_then(|directory| match Tool::recognise(&directory)? {
         Some(tool) => tool.migrations(&directory),
         None => Ok(Vec::new()),
@@ -44,13 +41,13 @@ pub fn read(path: &Path) -> Result<Vec<Migration>, String> {
     match read {
         Ok(migrations) if migrations.is_empty() => Err(format!(
             "{} has no migrations of sqlx, golang-migrate, Diesel, refinery, Flyway, Prisma or \
-             dbmate; {REMEDY}",
+             dbmate; {remedy}",
             path.display()
         )),
         Ok(migrations) => Ok(migrations),
         Err(Refusal::Unreadable(message)) => Err(message),
         Err(Refusal::Unsure { file, cause }) => {
-            Err(format!("cannot apply {}: {cause}; {REMEDY}", path.join(file).display()))
+            Err(format!("cannot apply {}: {cause}; {remedy}", path.join(file).display()))
         }
     }
 }

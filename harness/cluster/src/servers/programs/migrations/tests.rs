@@ -2,6 +2,8 @@ use std::fs;
 
 use super::*;
 
+const REMEDY: &str = "run the tool";
+
 const DBMATE: &str = "-- migrate:up\na;\n-- migrate:down\nb;\n";
 
 /// Each file is a path, or a path, `=` and its content.
@@ -14,7 +16,7 @@ fn read_files(files: &[&str]) -> Result<Vec<Migration>, String> {
         fs::write(path, content).unwrap();
     }
     let prefix = format!("{}/", directory.path().display());
-    read(directory.path()).map_err(|error| error.replace(&prefix, ""))
+    read(directory.path(), REMEDY).map_err(|error| error.replace(&prefix, ""))
 }
 
 #[track_caller]
@@ -126,5 +128,5 @@ fn unusable_directory_is_an_error() {
         assert!(read_files(&[file]).unwrap_err().contains("has no migrations of"), "{file}");
     }
     assert!(read_files(&["1_a.sql=a\0b\0"]).unwrap_err().starts_with("1_a.sql: line 1 "));
-    assert!(read(Path::new("missing")).unwrap_err().starts_with("cannot read missing: "));
+    assert!(read(Path::new("missing"), REMEDY).unwrap_err().starts_with("cannot read missing: "));
 }
