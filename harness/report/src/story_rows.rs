@@ -57,7 +57,12 @@ impl Heading {
         let PhaseStart { phase, at } = self.start;
         let time = clock(scenario, run, at as f64);
         let is_dated = matches!(above.last(), Some(Item::Row(row)) if row.time == time);
+        let is_earlier =
+            matches!(above.last(), Some(Item::Row(row)) if row.line.at >= Some(at as f64 + 1.0));
         match phase {
+            Phase::Recovered if is_earlier && !is_dated => {
+                Item::Phase(format!("{}; the first requests succeeded at {time}", phase.heading()))
+            }
             Phase::Recovered if !is_dated => Item::Phase(format!("{} at {time}", phase.heading())),
             _ => Item::Phase(phase.heading().to_owned()),
         }

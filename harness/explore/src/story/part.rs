@@ -7,6 +7,7 @@ use crate::counterfactual::but_for::ButFor;
 use crate::counterfactual::{Cause, Explanation, OutageCauses, Role};
 use crate::runs::RunSummary;
 use harness_scenario::lists::shorten;
+use harness_scenario::outcome::buckets::WIDTH;
 use harness_scenario::outcome::{
     Account, FailureCount, FailureReason, OutagePeriod, Period, Severity, Tally,
 };
@@ -109,8 +110,12 @@ impl<'a> Part<'a> {
             None => thousands(failed),
         };
         let noun = if failed == 1 && requests.is_none() { "request" } else { "requests" };
+        // Otherwise their share would contradict the verdict, for which a waiting request is not served.
+        let has_waited =
+            end >= self.outage.end + WIDTH && requests.is_some_and(|all| failed * 20 < all * 19);
+        let others = if has_waited { " and others waited until its end" } else { "" };
         format!(
-            "From {}{} to {until}, for {}{breaks}, {share} {noun} for {} failed",
+            "From {}{} to {until}, for {}{breaks}, {share} {noun} for {} failed{others}",
             self.time(start as f64),
             if self.account().is_some_and(|it| it.is_from_warm_up) {
                 " (and during the warm-up)"

@@ -27,6 +27,9 @@ const BUDGET_PERIOD: f64 = 30.0 * 86_400.0;
 pub struct Impact {
     /// The number of outages.
     pub outages: usize,
+    /// The same if those that overlap count as one, as in the headline.
+    #[serde(skip)]
+    separate_outages: usize,
     /// The time in which at least one of them lasts.
     pub in_outages: f64,
     /// The time from the start of the first to the end of the last.
@@ -69,7 +72,7 @@ pub struct Impact {
 impl Impact {
     /// Returns the name of the figure `in_outages`.
     pub fn outage_name(&self) -> String {
-        match self.outages {
+        match self.separate_outages {
             count @ 2.. => format!("{count} outages"),
             _ if self.total > 0.0 && self.total == self.in_outages => "Total outage".to_owned(),
             _ => "Outage".to_owned(),
@@ -125,6 +128,7 @@ pub fn impact(report: &Report) -> Impact {
     let complete = outcome.until.is_none() && outcome.stopped_at.is_none();
     Impact {
         outages: outages.len(),
+        separate_outages: Period::join(periods.iter().copied()).len(),
         in_outages: seconds_in(&periods),
         span: span(&periods),
         affected: affected.len().max(blast_radius(&outcome.journeys)),

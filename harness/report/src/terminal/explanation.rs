@@ -44,7 +44,7 @@ pub(super) fn severity_line(scenario: &Scenario, found: &Explanation) -> String 
         .map(|at| format!("{} since {}", target.unwrap_or_default(), clock(scenario, at as f64)));
     let lost = duration(found.impact.iter().map(|impact| impact.lost_seconds).sum());
     let since = since.unwrap_or_default();
-    format!("{name}, seed {seed}: {severity}{since}, lost time {lost}\n")
+    format!("{name}, seed {seed}: {severity}{since}, lost time {lost} in the whole run\n")
 }
 
 pub(super) fn replay_line(found: &Explanation) -> String {
