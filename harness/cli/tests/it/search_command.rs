@@ -187,21 +187,17 @@ fn fault_uses_up_no_timeout_but_the_wall_clock_goes_on() {
 #[ignore = "slow"]
 fn correct_service_is_not_blamed_for_what_any_would_do() {
     let deadline = "put $key tea; end=$(($(date +%s) + 5)); get $key; [ $(date +%s) -lt $end ]";
-    let is_recent = "set -- $(put $key tea); sleep 1; [ $1 -lt $(($(date +%s) + 5)) ]";
+    let is_recent = "set -- $(put $key tea); [ $1 -lt $(($(date +%s) + 5)) ]";
     let is_not_early = "before=$(date +%s); set -- $(put $key tea); [ $1 -ge $before ]";
-    let skew = |action, time| {
-        format!(
-            "{action} the clock of api after its 1st read from suite containing PUT, for {time}"
-        )
-    };
+    let skew = |action| format!("{action} the clock of api at the start of chaos, for 500ms");
     for (traits, suite, schedule, excuse) in [
         ("", "expect $(put $key tea) 201", KILL_AT_THE_WRITE, IMITATED),
         ("counts", "expect $(put $key tea) 1201", KILL_AT_THE_WRITE, IMITATED),
         ("", "call -X POST localhost:8000/$key", KILL_AT_THE_WRITE, "POST /* has failed"),
         ("expires", WRITE_AND_READ, LONG_PAUSE, IMITATED),
         ("", deadline, LONG_PAUSE, IMITATED),
-        ("stamps", is_recent, &skew("advance", "500ms"), "compares its own clock"),
-        ("stamps", is_not_early, &skew("set back", "500ms"), "compares its own clock"),
+        ("stamps", is_recent, &skew("advance"), "compares its own clock"),
+        ("stamps", is_not_early, &skew("set back"), "compares its own clock"),
         // Its fixture stays behind after the error.
         (
             "",

@@ -102,7 +102,7 @@ fn pin_without_an_effect_fails_until_it_has_a_duration() {
         let searched = sim().schedule(&pin).try_search(test).unwrap_err();
         let run = sim().schedule(&pin).try_run(test).unwrap_err();
         for failure in [searched, run] {
-            assert_contains(failure.message, "had no effect. Add its duration");
+            assert_contains(failure.message, "had no effect; add its duration");
         }
         sim().schedule(&format!("{pin}, for 500ms")).search(test);
     }

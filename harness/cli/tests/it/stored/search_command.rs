@@ -57,9 +57,13 @@ impl Sample {
         let old = &self.result["findings"][0];
         let replay = ["--replay", old["schedule"].as_str().expect("a schedule")];
         let new = &self.repeat(&[options, &replay].concat())["findings"][0];
-        for key in ["title", "schedule", "faults"] {
+        for key in ["schedule", "faults"] {
             assert_eq!(new[key], old[key], "{new}");
         }
+        // The titles of 0.8.0 lack the names of files and tests.
+        let [mut words, mut old_words] =
+            [new, old].map(|it| it["title"].as_str().expect("a title").split(' '));
+        assert!(old_words.all(|old| words.any(|word| word == old)), "{new}");
     }
 }
 
