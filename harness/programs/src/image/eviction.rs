@@ -5,11 +5,13 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use super::library::CONFIGURATION;
 
 const CACHE_LIMITS: Limits = Limits { images: 32, bytes: 20 << 30 };
+/// A search can still be running an image for this long. A lock would tell, but would keep its runs from starting warm.
+const IN_USE: Duration = Duration::from_hours(6);
 /// It has the size of its image, which takes seconds to count.
 const SIZE: &str = "size";
 
@@ -18,14 +20,14 @@ struct Limits {
     bytes: u64,
 }
 
-/// Returns the folder of an image, and a file that keeps it in the cache until it is closed.
 #[expect(clippy::disallowed_methods, reason = "the age of an image decides no result")]
-pub(super) fn claim(link: &Path) -> io::Result<(PathBuf, File)> {
-    let claim = File::open(link.join(CONFIGURATION))?;
-    claim.lock_shared()?;
-    _ = claim.set_modified(SystemTime::now());
-    // It can have been evicted before the lock.
-    Ok((link.canonicalize()?, claim))
+fn now() -> SystemTime {
+    SystemTime::now()
+}
+
+/// A cache that cannot be written evicts nothing either.
+pub(super) fn note_use(folder: &Path) {
+    _ = File::open(folder.join(CONFIGURATION)).and_then(|file| file.set_modified(now()));
 }
 
 /// The caller has to hold the lock of the cache.
@@ -43,10 +45,9 @@ fn evict_beyond(cache: &Path, limits: &Limits) -> io::Result<()> {
     let mut images = Vec::from_iter(others.into_iter().filter_map(used));
     images.sort();
     let mut bytes = 0;
-    for (newer, (_, folder)) in images.into_iter().rev().enumerate() {
+    for (newer, (used, folder)) in images.into_iter().rev().enumerate() {
         bytes += stored_size(&folder)?;
-        let claim = File::open(folder.join(CONFIGURATION))?;
-        if (newer >= limits.images || bytes > limits.bytes) && claim.try_lock().is_ok() {
+        if (newer >= limits.images || bytes > limits.bytes) && used + IN_USE < now() {
             // Nobody may find half of an image, and the next unpacking removes what a crash has left there.
             let partial = cache.join("partial");
             remove(&partial);
@@ -83,9 +84,9 @@ pub(super) fn remove(folder: &Path) {
 }
 
 #[test]
-fn old_images_and_their_links_go_unless_a_process_uses_them() -> io::Result<()> {
-    let remaining = |limits, is_used: bool| -> io::Result<String> {
-        let (cache, mut claims) = (tempfile::tempdir()?, Vec::new());
+fn old_images_and_their_links_go_unless_they_were_used_lately() -> io::Result<()> {
+    let remaining = |limits, used: &[&str]| -> io::Result<String> {
+        let cache = tempfile::tempdir()?;
         for (seconds, name) in (0..).zip(["c", "a", "b"]) {
             let (folder, link) =
                 (cache.path().join(name), cache.path().join(format!("{name}.link")));
@@ -93,18 +94,17 @@ fn old_images_and_their_links_go_unless_a_process_uses_them() -> io::Result<()> 
             fs::write(folder.join("files/program"), [0; 10])?;
             let configuration = File::create(folder.join(CONFIGURATION))?;
             std::os::unix::fs::symlink(name, &link)?;
-            claims.extend((is_used && name == "c").then_some(claim(&link)?));
-            configuration
-                .set_modified(SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds))?;
+            configuration.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))?;
         }
+        used.iter().for_each(|name| note_use(&cache.path().join(name)));
         evict_beyond(cache.path(), &limits)?;
         let mut names = Vec::from_iter(fs::read_dir(&cache)?.flatten().map(|it| it.file_name()));
         names.sort();
         Ok(names.join(" ".as_ref()).to_string_lossy().replace(".link", "'"))
     };
-    assert_eq!(remaining(Limits { images: 3, bytes: 30 }, false)?, "a a' b b' c c'");
-    assert_eq!(remaining(Limits { images: 2, bytes: 30 }, false)?, "a a' b b'");
-    assert_eq!(remaining(Limits { images: 3, bytes: 19 }, false)?, "b b'");
-    assert_eq!(remaining(Limits { images: 1, bytes: 30 }, true)?, "b b' c c'");
+    assert_eq!(remaining(Limits { images: 3, bytes: 30 }, &[])?, "a a' b b' c c'");
+    assert_eq!(remaining(Limits { images: 2, bytes: 30 }, &[])?, "a a' b b'");
+    assert_eq!(remaining(Limits { images: 3, bytes: 19 }, &[])?, "b b'");
+    assert_eq!(remaining(Limits { images: 1, bytes: 30 }, &["c", "a"])?, "a a' c c'");
     Ok(())
 }

@@ -1,8 +1,7 @@
 //! Finds an image by its path or its name, and keeps its files in the cache, once for each digest.
 //!
 //! A tar file has to be read to learn its digest. So a link in the cache leads from the file's stamp, or from the ID
-//! that an engine reports, to the image. Both appear by a rename. A process holds a shared lock on the
-//! configuration of each image that it uses, which keeps `eviction` away.
+//! that an engine reports, to the image. Both appear by a rename, so readers need no lock.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -44,28 +43,29 @@ impl Image {
         remedy: Option<&str>,
     ) -> Result<Arc<Image>, String> {
         // It saves the restarts of a run the question to the engine, and cannot change that run.
-        static LOADED: Lock<BTreeMap<u64, (Arc<Image>, File)>> = Lock::new(BTreeMap::new());
+        static LOADED: Lock<BTreeMap<u64, (Arc<Image>, PathBuf)>> = Lock::new(BTreeMap::new());
         let variable =
             std::env::var_os(IMAGES_VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from);
         let (text, directory) = (name.to_string_lossy(), directory.or(variable.as_deref()));
         let archive =
             Archive::at(name).filter(|_| !is_name).or_else(|| find_saved(&text, directory?));
         let key = hash((name, archive.as_ref().map(stamp)));
-        if let Some((image, _)) = LOADED.lock().get(&key) {
+        if let Some((image, folder)) = LOADED.lock().get(&key) {
+            eviction::note_use(folder);
             return Ok(image.clone());
         }
         let Some(source) = archive.map(Source::Archive).or_else(|| ask_engines(&text)) else {
             return Err(describe_missing((&text, is_name), directory, remedy));
         };
         let explain = |why: String| format!("cannot unpack the image {text}: {why}");
-        let (folder, claim) = unpack_once(&source).map_err(|error| explain(error.to_string()))?;
+        let folder = unpack_once(&source).map_err(|error| explain(error.to_string()))?;
         let read =
             || Ok::<_, io::Error>(serde_json::from_slice(&fs::read(folder.join(CONFIGURATION))?)?);
         let parts = read().and_then(|config| Ok((config, Base::of_folder(&folder.join(FILES))?)));
         let (config, base) =
             parts.map_err(|error| explain(format!("{error}; remove {}", folder.display())))?;
         let image = Arc::new(Image::configured(config, base).map_err(explain)?);
-        LOADED.lock().insert(key, (image.clone(), claim));
+        LOADED.lock().insert(key, (image.clone(), folder));
         Ok(image)
     }
 }
@@ -122,16 +122,17 @@ fn stamp(archive: &Archive) -> u64 {
     hash((stamps, &archive.name))
 }
 
-/// Returns the folder of an image in the cache, and the file that keeps it there.
-fn unpack_once(source: &Source) -> io::Result<(PathBuf, File)> {
+/// Returns the folder of an image in the cache.
+fn unpack_once(source: &Source) -> io::Result<PathBuf> {
     let cache = cache_directory()?.join("images");
     let key = match source {
         Source::Archive(archive) => stamp(archive),
         Source::Engine(_, id) => hash(id),
     };
     let link = cache.join(format!("{key:016x}.link"));
-    if let Ok(claimed) = eviction::claim(&link) {
-        return Ok(claimed);
+    eviction::note_use(&link);
+    if let Ok(folder) = link.canonicalize() {
+        return Ok(folder);
     }
     let unwritable =
         |error| io::Error::other(format!("cannot write to {}: {error}", cache.display()));
@@ -147,9 +148,9 @@ fn unpack_once(source: &Source) -> io::Result<(PathBuf, File)> {
         _ = fs::remove_file(&link);
         symlink(id?, &link)?;
     }
-    let claimed = eviction::claim(&link)?;
+    eviction::note_use(&link);
     eviction::evict(&cache)?;
-    Ok(claimed)
+    link.canonicalize()
 }
 
 /// Returns the name of the image's folder in `cache`.
