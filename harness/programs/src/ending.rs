@@ -65,7 +65,6 @@ impl Ending {
         let marked = FAILURE_MARKS.iter().find_map(|marks| find(marks));
         let first = lines.len().saturating_sub(QUOTED_TEST_LINES);
         let first = marked.map_or(first, |marked| marked.min(first));
-        let shorten = |line: &&str| String::from_iter(line.chars().take(LINE_MAX));
         let quoted = String::from_iter(
             lines
                 .iter()
@@ -76,7 +75,7 @@ impl Ending {
         match marked.map(|index| &lines[index]).or(lines.last()) {
             Some(title) => format!(
                 "{}\n{name} has ended with {}, after printing:{quoted}",
-                shorten(&title.trim()),
+                shorten(title.trim()),
                 self.exit
             ),
             None => format!("{name} has ended with {}", self.exit),
@@ -89,7 +88,7 @@ impl Ending {
         let mark =
             lines.find_map(|line| FAILURE_MARKS[0].iter().find(|mark| line.contains(**mark)));
         let further = lines.filter(|line| mark.is_some_and(|mark| line.contains(mark)));
-        further.map(|line| line.trim().chars().take(LINE_MAX).collect()).collect()
+        further.map(|line| shorten(line.trim())).collect()
     }
 
     /// Returns its exit, with that line.
@@ -97,4 +96,11 @@ impl Ending {
         let line = self.error_line().map_or_default(|line| format!(": {line}"));
         format!("{}{line}", self.exit)
     }
+}
+
+/// The ellipsis shows that the line can end inside a secret.
+fn shorten(line: &str) -> String {
+    line.char_indices()
+        .nth(LINE_MAX)
+        .map_or(line.to_owned(), |(end, _)| format!("{}…", &line[..end]))
 }

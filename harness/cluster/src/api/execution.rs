@@ -260,6 +260,7 @@ fn transcribe(replay: String) -> Transcript {
         for same in logs.chunk_by(|a, b| (&a.machine, &a.message) == (&b.machine, &b.message)) {
             let count =
                 if same.len() > 1 { format!(" ({} times)", same.len()) } else { String::new() };
+            secrets().borrow_mut().learn_text(&same[0].message);
             details += &hide(&format!("{}{count}\n", same[0]));
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
 use super::secret_names::{holds_secret, is_common_word};
@@ -77,7 +78,12 @@ impl Secrets {
         let is_plain =
             value.len() <= PLAIN_MAX && kinds.iter().any(|kind| value.as_bytes().iter().all(kind));
         if value.len() >= VALUE_MIN && !is_plain {
-            self.phrases.insert(value.to_owned(), 0);
+            // A program also prints it within a string of JSON, or decodes it from a URL.
+            let escaped = value.replace('\\', r"\\");
+            let decoded = percent_decode_str(value).decode_utf8_lossy().into_owned();
+            let forms = [value.to_owned(), escaped.replace('"', "\\\""), escaped, decoded];
+            self.phrases
+                .extend(forms.into_iter().filter(|it| it.len() >= VALUE_MIN).map(|it| (it, 0)));
         }
     }
 
@@ -136,7 +142,13 @@ fn tokens<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
     if name.contains("cookie") {
         // The other parts of `Set-Cookie` are attributes.
         let cookies = value.split(';').take(if name.contains("set-") { 1 } else { usize::MAX });
-        cookies.filter_map(|it| Some(first_word(it.split_once('=')?.1))).collect()
+        let cookies = cookies
+            .filter_map(|it| it.trim().split_once('='))
+            .map(|it| (it.0.as_bytes(), first_word(it.1)));
+        let is_secret = |(name, value): &(&[u8], &str)| {
+            holds_secret(name) || is_common_word(name) || value.len() >= TOKEN_MIN
+        };
+        cookies.filter(is_secret).map(|(_, value)| value).collect()
     } else if name.contains("authorization") {
         vec![first_word(value.split_once(' ').map_or(value, |(_scheme, rest)| rest))]
     } else {
@@ -161,10 +173,21 @@ mod tests {
         secrets.learn_command(&words("cli|--password|two words|-u|ann:hunter2"));
         secrets.learn_text("GET /?sig=hunter3 HTTP/1.1\r\nAuthorization: Bearer hunter4\r\n");
         secrets
-            .learn_text("Cookie: a=hunter5; b=hunter6\r\nSet-Cookie: c=hunter7; Path=/api/v1\r\n");
+            .learn_text("Cookie: sid=hunter5; theme=blue-2; jwt=hunter6\r\nSet-Cookie: a.sid=hunter7; Path=/api/v1\r\n");
         let text = "<sk_live_51abc> BgkqhkiG9w0B, two words; hunter1 hunter2 hunter3 hunter4 hunter5 hunter6 hunter7";
         assert_eq!(secrets.mask(text), "<***> ***, ***; *** *** *** *** *** *** ***");
-        assert_eq!(secrets.mask("ann is Bearer of /api/v1 é"), "ann is Bearer of /api/v1 é");
+        assert_eq!(
+            secrets.mask("ann is Bearer of /api/v1 é blue-2"),
+            "ann is Bearer of /api/v1 é blue-2"
+        );
+    }
+
+    #[test]
+    fn escaped_and_decoded_forms_are_hidden_too() {
+        let mut secrets = Secrets::default();
+        secrets.learn_variable("DB", "postgres://u:hunter%401@db");
+        secrets.learn_variable("TOKEN", r#"hun"ter\2"#);
+        assert_eq!(secrets.mask(r#"hunter@1 hun\"ter\\2 hun"ter\\2"#), "*** *** ***");
     }
 
     #[test]

@@ -3,12 +3,13 @@
 /// These count anywhere in a name.
 const WORDS: [&str; 6] = ["authorization", "passwd", "password", "requirepass", "secret", "token"];
 /// These count as the end of a name, without its separators.
-const ENDINGS: [&str; 17] = [
+const ENDINGS: [&str; 18] = [
     "accesskey",
     "accesskeyid",
     "apikey",
     "appkey",
     "authkey",
+    "bearer",
     "cookie",
     "credential",
     "credentials",
@@ -25,8 +26,8 @@ const ENDINGS: [&str; 17] = [
 /// Prose has these too, as in `PASS: TestOrder`. They count as the last of several words, as in `DB_PASS`.
 const COMMON_WORDS: [&str; 6] = ["auth", "pass", "pw", "session", "sid", "sig"];
 /// A variable or an option that ends in one of these only says where a secret is, or how it is used.
-const OTHER_ENDINGS: [&str; 9] =
-    ["dir", "file", "header", "method", "path", "stdin", "ttl", "type", "url"];
+const OTHER_ENDINGS: [&str; 10] =
+    ["dir", "file", "header", "method", "name", "path", "stdin", "ttl", "type", "url"];
 
 /// Returns whether a text has the name of a secret field.
 pub(super) fn is_mentioned(text: &[u8]) -> bool {

@@ -14,7 +14,8 @@ const LOOKAHEAD: usize = 200;
 /// Returns whether a value of a secret field can be shown anyway.
 pub(super) fn is_harmless(value: &[u8]) -> bool {
     let digits = value.strip_prefix(b"$").unwrap_or(value);
-    value == b"null" || digits.len() <= COUNTER_DIGITS && digits.iter().all(u8::is_ascii_digit)
+    [&b"null"[..], b"None", b"undefined"].contains(&value)
+        || digits.len() <= COUNTER_DIGITS && digits.iter().all(u8::is_ascii_digit)
 }
 
 /// Like [`shorten`], without credentials.
@@ -55,7 +56,6 @@ pub(super) fn find(text: &[u8]) -> Vec<Found> {
     while let rest @ [first, ..] = &text[at..] {
         let word = &rest[..rest.iter().position(|byte| !is_letter(byte)).unwrap_or(rest.len())];
         let before = text[..at].last().copied();
-        has_name |= is_mentioned(word);
         let value = if word.eq_ignore_ascii_case(b"AUTH") && at == 0 && rest[4..].starts_with(b" ")
         {
             Some(5..end_of(rest, 5, b"\r\n"))
@@ -67,6 +67,7 @@ pub(super) fn find(text: &[u8]) -> Vec<Found> {
             url_password(rest)
         };
         let Some(Span { start, end }) = value else {
+            has_name |= is_mentioned(word);
             at += word.len().max(1);
             continue;
         };
@@ -91,13 +92,16 @@ fn field_value(text: &[u8], name: &[u8], before: Option<u8>) -> Option<Span> {
     };
     let start = skip(is_field.then_some(separator + 1)?, b"> \\");
     let lowercase = name.to_ascii_lowercase();
+    // In `-H "Cookie: a" URL`, the quote in front of the name also ends the value.
+    let quote = before.filter(|it| b"\"'".contains(it) && text.get(name.len()) != Some(it));
+    let end = |ends: &[u8]| end_of(text, start, &[ends, quote.as_slice()].concat());
     let value = match text.get(start)? {
         b'"' | b'\'' => start + 1..end_of_string(text, start),
         // These headers have several words.
         _ if lowercase.ends_with(b"authorization") || lowercase.ends_with(b"cookie") => {
-            start..end_of(text, start, b"\r\n")
+            start..end(b"\r\n")
         }
-        _ => start..end_of(text, start, b" \t\r\n\0&,;)}"),
+        _ => start..end(b" \t\r\n\0&,;)}"),
     };
     let is_password = lowercase.windows(4).any(|it| it == b"pass");
     let is_number = text.get(value.start).is_some_and(u8::is_ascii_digit);
@@ -109,6 +113,9 @@ fn option_value(text: &[u8], option: &[u8]) -> Option<Span> {
     let start = option.len() + 1;
     let value = match text[option.len()..] {
         _ if !option.starts_with(b"-") => return None,
+        [b':', ..] if option.starts_with(b"-u") && option.len() > 2 => {
+            return Some(start..end_of(text, start, b" \t\r\n\0\"'"));
+        }
         [b' ', b'"' | b'\'', ..] => start + 1..end_of_string(text, start),
         [b' ' | b'=', first, ..] if first != b'-' => start..end_of(text, start, b" \t\r\n\0"),
         _ => return None,
@@ -172,6 +179,15 @@ fn credentials_are_hidden_and_all_else_stays() {
         (r#"{"password":"cut of"#, r#"{"password":"***"#),
         ("Authorization: Bearer x\r\nHost: a", "Authorization: ***\r\nHost: a"),
         ("to redis://:p@ss@db:6379/0", "to redis://:***@db:6379/0"),
+        (
+            r#"curl -H "Authorization: Bearer x" -ubo:y url"#,
+            r#"curl -H "Authorization: ***" -ubo:*** url"#,
+        ),
+        (
+            "curl -H 'Cookie: a=b' --oauth2-bearer x url",
+            "curl -H 'Cookie: ***' --oauth2-bearer *** url",
+        ),
+        ("['token=x1', 'other']", "['token=***', 'other']"),
         ("AUTH default café\r\nPING", "AUTH ***\r\nPING"),
         (
             "GET /a?api_key=x&key=y&X-Amz-Signature=z&n=b",

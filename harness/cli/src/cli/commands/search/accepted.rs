@@ -91,7 +91,7 @@ fn tidy(text: &str) -> String {
 
 /// Returns what an entry with `differences` has of a message.
 fn former_title(message: &str) -> String {
-    let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default();
+    let sentence = message.split(['\n', '[', '{']).next().unwrap_or_default().trim_suffix('…');
     let is_value =
         |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '"');
     Vec::from_iter(sentence.split_whitespace().filter(|word| !is_value(word))).join(" ")

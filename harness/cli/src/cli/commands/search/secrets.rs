@@ -35,10 +35,16 @@ pub fn collect(settings: &Settings) -> Secrets {
 
 /// Each language has its own dialect of such a file, so this takes each way to read a line.
 fn learn_file(secrets: &mut Secrets, text: &str) {
-    for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
-        let name = name.split_whitespace().last().unwrap_or_default();
-        for value in [value, value.split(" #").next().unwrap_or_default()] {
-            secrets.learn_variable(name, value.trim().trim_matches(['"', '\'']));
+    for (at, _) in text.match_indices('=') {
+        let start = text[..at].rsplit('\n').next().unwrap_or_default();
+        let (name, rest) = (start.split_whitespace().last().unwrap_or_default(), &text[at + 1..]);
+        let line = rest.lines().next().unwrap_or_default();
+        // A value in quotes can have several lines.
+        let quoted =
+            ['"', '\''].map(|it| rest.trim_start_matches(' ').strip_prefix(it)?.split(it).next());
+        let unquoted = [line, line.split(" #").next().unwrap_or_default()].map(Some);
+        for value in quoted.into_iter().chain(unquoted).flatten() {
+            secrets.learn_variable(name, value.trim());
         }
     }
 }
@@ -46,7 +52,10 @@ fn learn_file(secrets: &mut Secrets, text: &str) {
 #[test]
 fn file_of_variables_has_quotes_comments_and_exports() {
     let mut secrets = Secrets::default();
-    let text = "export API_KEY = \"hunter1\" # old\r\nDB_PASS='hunter #2'\nURL=redis://:hunter3@a\nNAME=hunter4";
+    let text = "export API_KEY = \"hunter1\" # old\r\nDB_PASS='hunter #2'\nURL=redis://:hunter3@a\nNAME=hunter4\nA_KEY=\"x\r\nhunter5\r\n\"";
     learn_file(&mut secrets, text);
-    assert_eq!(secrets.mask("hunter1, hunter #2, hunter3, hunter4"), "***, ***, ***, hunter4");
+    assert_eq!(
+        secrets.mask("hunter1, hunter #2, hunter3, hunter4, hunter5"),
+        "***, ***, ***, hunter4, ***"
+    );
 }

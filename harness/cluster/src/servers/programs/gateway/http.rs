@@ -205,7 +205,9 @@ impl Proxy<'_> {
             };
             let line = hide(&format!("{} {}", head.method, head.path));
             if !is_safe(head, &gateway.rules.repeats) || !gateway.wait_to_repeat(repeats).await {
-                report().detail(format!("{} gets {problem} for {line}", gateway.host));
+                if disturbance().borrow().first_start().is_some() {
+                    report().detail(format!("{} gets {problem} for {line}", gateway.host));
+                }
                 return Ok((result?, true));
             }
             report().detail(format!("the gateway repeats {line} after {problem}"));
