@@ -158,7 +158,10 @@ impl System for SimSystem {
 
     fn on_shared_socket(&self, user: ProcessId, owner: ProcessId) {
         let Some(code) = state::is_active().then(user_code) else { return };
-        let Some(user_env) = code.env_of(user) else { return };
+        // A fault that starts at a real program's call wakes a suite's gateway, but such a program has only its own sockets.
+        let Some(user_env) = code.env_of(user).filter(|_| !code.drives_program(user)) else {
+            return;
+        };
         let owner_env = if owner == self.test_process {
             code.test_env.get().cloned()
         } else {
