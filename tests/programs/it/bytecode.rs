@@ -148,8 +148,7 @@ fn cache_is_filled_once_and_changes_no_run() {
     fs::hard_link(top.path().join("site-packages/a.py"), top.path().join("link")).unwrap();
     assert_eq!(run(cache.path()), first);
     assert_eq!(files(), filled);
-    let mode = |path: &Path| path.metadata().unwrap().mode();
-    assert_eq!(mode(&filled[0].0), mode(&top.path().join("link")));
+    assert_eq!(filled[0].0.metadata().unwrap().mode() & 0o777, 0o600, "it is private");
 
     for (path, _) in filled {
         fs::File::options().write(true).open(path).unwrap().set_len(40).unwrap();

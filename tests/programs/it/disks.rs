@@ -109,10 +109,10 @@ fn cache_survives_parallel_and_interrupted_tests_and_is_bounded() {
     for mut child in children {
         assert!(child.wait().unwrap().success());
     }
-    let sizes = Vec::from_iter(
-        fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()),
-    );
-    assert_eq!(sizes.len(), 35, "32 archives, two manifests and the lock");
+    let paths = fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().path());
+    let paths = paths.filter(|path| path.extension().is_none_or(|it| it != "lock"));
+    let sizes = Vec::from_iter(paths.map(|path| path.metadata().unwrap().len()));
+    assert_eq!(sizes.len(), 34, "32 archives and two manifests");
     assert_eq!(sizes.iter().filter(|size| **size > 0).count(), 4);
 }
 

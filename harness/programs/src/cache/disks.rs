@@ -91,16 +91,19 @@ impl Content {
             return Ok((path, archive));
         }
         // Parallel tests and runs wait for the first one. A lock can never be removed, so their number is limited.
-        let stem = cache.join(format!("anatomy-{:02x}", key as u8));
-        let lock = File::create(stem.with_extension("lock")).map_err(unwritable)?;
+        let lock = cache.join(format!("anatomy-{:02x}.lock", key as u8));
+        let lock = File::create(lock).map_err(unwritable)?;
         let _activity = Activity::begin_alone(&lock, "preparing a disk")?;
         if let Some(archive) = open_unchanged(&path) {
             return Ok((path, archive));
         }
         let recorder = Recorder::default();
         let machine = self.prepare(date, &recorder)?;
-        let partial = stem.with_extension("partial");
+        let partial = cache.join("anatomy.partial");
         let save = || {
+            // Saving is quick, so all disks share one partial file, which the next one overwrites after a kill.
+            let saving = File::create(cache.join("anatomy.lock"))?;
+            saving.lock()?;
             let mut archive = File::options()
                 .read(true)
                 .write(true)
@@ -111,8 +114,6 @@ impl Content {
             machine.disk.save(&archive)?;
             archive.sync_all()?;
             archive.rewind()?;
-            let eviction = File::create(cache.join("anatomy.lock"))?;
-            eviction.lock()?;
             evict(&cache, &CACHE_LIMITS)?;
             // A rename changes the stamp, so the manifest comes after it.
             fs::rename(&partial, &path)?;
