@@ -9,7 +9,7 @@ use super::wording::{Phrase, Wording};
 
 /// A summary names this many excuses.
 const EXCUSES_SHOWN: usize = 5;
-/// After this many excused runs with a failed or repeated write, it is no accident that none was judged.
+/// A search is inconclusive if it has judged no write, and has excused this many runs with a failed or repeated write.
 const UNJUDGED_MIN: usize = 3;
 
 /// The totals of several runs.

@@ -42,7 +42,7 @@ pub(super) fn is_secret_name(name: &[u8]) -> bool {
     let last = last_word(name);
     is_mentioned(name)
         || ENDINGS.iter().any(|ending| letters.ends_with(ending.as_bytes()))
-        // Other keys are mostly those of a table or a map.
+        // A lowercase name such as `sort_key` usually belongs to a table or a map.
         || name.ends_with(b"_KEY")
         || last.len() < name.len() && (is_common_word(last) || last.eq_ignore_ascii_case(b"pwd"))
 }

@@ -11,7 +11,7 @@ use crate::model::wording::{Phrase, Wording};
 
 const GAPS_SHOWN: usize = 5;
 
-/// Each place, and whether it has had its first faults. Those that have not come by their importance.
+/// Each place, and whether it has had its first faults. The untried places come last, the most important first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Places(Vec<(Place, bool)>);
 

@@ -6,7 +6,7 @@ use anatomy::sim::command::Secrets;
 
 use super::args::Settings;
 
-/// Returns those of this process's variables, of the settings, and of the files `.env`, which a service reads itself.
+/// Returns the secrets in the environment, in the settings, and in the `.env` files, which a service may read itself.
 pub fn collect(settings: &Settings) -> Secrets {
     let mut secrets = Secrets::default();
     for (name, value) in std::env::vars_os() {

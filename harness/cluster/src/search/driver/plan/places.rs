@@ -69,7 +69,7 @@ static WISHES: [(Step, Angle, Costs, u8, &[Action]); 26] = [
     (Step::Sent, Angle::LostReply, by_effect(0, 3, 3), 0, &[LoseReply]),
     // A rival can overtake any write.
     (Step::Sent, Angle::Hold, by_effect(1, 1, 3), 0, &[Hold]),
-    // Code swallows the error of a write more often than that of a read, whose result it needs.
+    // Code ignores a failed write more often than a failed read, because it needs the read's result.
     (Step::Sent, Angle::Refusal, by_effect(1, 2, 4), 1, &[Cancel, RefuseRequest]),
     // A graceful stop mostly finishes its requests.
     (Step::Sent, Angle::Other(Terminate, None), always(4), 0, &[Terminate]),

@@ -159,7 +159,7 @@ impl Gateway {
         self.gate.send_replace(Gate::Open);
     }
 
-    /// Makes these count as answers, like those of the baseline.
+    /// Treats these refusals as expected answers, in addition to the baseline's refusals.
     pub fn expect(&self, refusals: BTreeSet<Refusal>) {
         self.log.expected.replace(refusals);
     }
