@@ -236,7 +236,8 @@ fn test_of_a_real_database_compiles_neither_etcd_nor_tonic() {
     let has = |name: &str| packages.keys().any(|package| package.split(' ').next() == Some(name));
     assert!(has("harness-programs"));
     let of_kubernetes = ["mini-apiserver", "harness-containers", "mini-etcd", "tonic", "prost"];
-    let of_images = ["tar", "flate2", "ruzstd"];
+    // The gateway reads compressed replies, so gzip and zstd are not among them.
+    let of_images = ["tar", "lzma-rust2", "ring"];
     assert_eq!(of_kubernetes.into_iter().chain(of_images).chain(["clap"]).find(|it| has(it)), None);
 }
 
