@@ -3,12 +3,10 @@
 //! An entry matches a run that has exactly its differences, after one of its faults. Neither has times, numbers of
 //! moments or generated names, so an entry survives another build of the program.
 
-use std::fs::File;
-use std::io::{ErrorKind, Read};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::accepted_file::{self, Accepted};
+use super::accepted_store::{count_findings, read, update};
 use super::causes;
 use super::failure::Failure;
 use super::findings::{Findings, summarize};
@@ -20,9 +18,6 @@ use crate::text::{counted, matches, without_random};
 
 /// What an entry has for the `*` of a finding, such as a generated suffix. There, `*` would also match other objects.
 const VARIES: &str = "<varies>";
-
-/// Faults that releases up to 0.6.0 had. A file with their entries still opens and keeps them, but they match no run.
-const RETIRED_FAULTS: [&str; 2] = ["lost-etcd-leader", "lost-etcd-zone"];
 
 /// The entries of a file that concern one test.
 pub(crate) struct AcceptedFindings {
@@ -89,11 +84,6 @@ fn fault_of_entry(schedule: &Schedule, good: &RunResult) -> String {
         [_, last] if !is_usual(last) => format!("*, {}", pattern(&schedule.0[1..])),
         all => pattern(all),
     }
-}
-
-/// Counts the findings of entries that are in the order of their file.
-fn count_findings<'a>(entries: impl IntoIterator<Item = &'a Accepted>) -> usize {
-    Vec::from_iter(entries).chunk_by(|one, two| two.is_variant_of(one)).count()
 }
 
 impl Accepted {
@@ -189,70 +179,6 @@ impl Accepted {
             _ => text,
         }
     }
-}
-
-fn has_retired_fault(schedule: &str) -> bool {
-    RETIRED_FAULTS.iter().any(|name| schedule.contains(&format!("{name}@")))
-}
-
-fn parse(path: &Path, content: &[u8]) -> Result<Vec<Accepted>, String> {
-    let read = || {
-        let text = apimachinery::manifest::decode(content.to_vec())?;
-        let entries = accepted_file::parse(&text)?;
-        for (index, entry) in entries.iter().enumerate().filter(|(_, entry)| !entry.is_of_search) {
-            let located =
-                |error: String| format!("finding {}: {error}", count_findings(&entries[..=index]));
-            for fault in entry.faults.iter().flat_map(|it| it.split(", ")).filter(|it| *it != "*") {
-                let wrong = || located(format!("expected FAULT@MOMENT, found {fault:?}"));
-                let (name, _) = fault.split_once('@').ok_or_else(wrong)?;
-                let mut names = Fault::KNOWN.iter().map(|it| it.name()).chain(RETIRED_FAULTS);
-                if !names.any(|known| matches(name, known)) {
-                    name.parse::<Fault>().map_err(located)?;
-                }
-            }
-            let replay = entry.replay.as_deref().filter(|it| !has_retired_fault(it));
-            replay.map(str::parse::<Schedule>).transpose().map_err(located)?;
-        }
-        Ok(entries)
-    };
-    read().map_err(|error: String| format!("{}: {error}", path.display()))
-}
-
-fn read(path: &Path) -> Result<Vec<Accepted>, String> {
-    let read = File::open(path).and_then(|mut file| {
-        // Some network file systems have no locks.
-        let (_, mut content) = (file.lock_shared(), Vec::new());
-        file.read_to_end(&mut content).map(|_| content)
-    });
-    match read {
-        Ok(content) => parse(path, &content),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
-    }
-}
-
-/// Returns the entries for `anatomy search` in a file, which need not exist.
-///
-/// # Errors
-/// The file cannot be read, or has a mistake.
-pub fn accepted_for_search(path: &Path) -> Result<Vec<Accepted>, String> {
-    Ok(read(path)?.into_iter().filter(|entry| entry.is_of_search).collect())
-}
-
-/// Adds and removes such entries.
-///
-/// # Errors
-/// The file cannot be read or written, or has a mistake.
-pub fn accept_for_search(
-    path: &Path,
-    added: Vec<Accepted>,
-    removed: &[&Accepted],
-) -> Result<(), String> {
-    update(
-        path,
-        added.into_iter().map(|entry| Accepted { is_of_search: true, has_titles: true, ..entry }),
-        removed,
-    )
 }
 
 impl AcceptedFindings {
@@ -396,49 +322,12 @@ impl AcceptedFindings {
     }
 }
 
-/// Adds and removes entries. Tests and shards of one project run at the same time, so the file is locked and read
-/// again.
-fn update(
-    path: &Path,
-    added: impl Iterator<Item = Accepted>,
-    removed: &[&Accepted],
-) -> Result<(), String> {
-    let failed = |error| format!("cannot write {}: {error}", path.display());
-    let (mut file, mut content) = (lock(path).map_err(failed)?, Vec::new());
-    file.read_to_end(&mut content).map_err(failed)?;
-    let mut entries = parse(path, &content)?;
-    entries.retain(|entry| !removed.contains(&entry));
-    for new in added {
-        let covers = |it: &Accepted| {
-            (&it.test, &it.differences, it.has_titles)
-                == (&new.test, &new.differences, new.has_titles)
-                && it.faults.is_superset(&new.faults)
-        };
-        if !entries.iter().any(covers) {
-            entries.push(new);
-        }
-    }
-    entries.sort_by_key(|entry| (entry.is_of_search, entry.test.clone()));
-    harness_env::real::replace_file(path, accepted_file::write(&entries)).map_err(failed)
-}
-
-/// Opens or creates a file, and locks it if the file system has locks.
-fn lock(path: &Path) -> std::io::Result<File> {
-    loop {
-        let file =
-            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let _ = file.lock();
-        // The previous holder of the lock may have replaced the file.
-        let (locked, named) = (file.metadata()?, path.metadata()?);
-        if (locked.dev(), locked.ino()) == (named.dev(), named.ino()) {
-            return Ok(file);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::search::report::accepted_store::parse;
 
     const ENTRY: &str = "[[finding]]\ndifferences = ['é is missing']\nfaults = ['kill@PUT *']\n";
 
