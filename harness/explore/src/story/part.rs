@@ -93,9 +93,18 @@ impl<'a> Part<'a> {
             None if tally.failed == 1 => {
                 format!("; it {}{}", main.failure.describe_one_in(self.scenario), after(main))
             }
-            None if main.requests == tally.failed => format!("; they {}", describe(main)),
+            None if main.requests == tally.failed => {
+                let who = if self.has_waiting_requests() { "the failed ones" } else { "they" };
+                format!("; {who} {}", describe(main))
+            }
             None => format!("; {count} of them {}", describe(main)),
         }
+    }
+
+    fn has_waiting_requests(&self) -> bool {
+        let Tally { failed, requests, .. } = self.outage.tally();
+        self.outage.times().end >= self.outage.end + WIDTH
+            && requests.is_some_and(|all| failed * 20 < all * 19)
     }
 
     pub fn loss(&self) -> String {
@@ -111,9 +120,8 @@ impl<'a> Part<'a> {
         };
         let noun = if failed == 1 && requests.is_none() { "request" } else { "requests" };
         // Otherwise their share would contradict the verdict, for which a waiting request is not served.
-        let has_waited =
-            end >= self.outage.end + WIDTH && requests.is_some_and(|all| failed * 20 < all * 19);
-        let others = if has_waited { " and others waited until its end" } else { "" };
+        let others =
+            if self.has_waiting_requests() { " and others waited until its end" } else { "" };
         format!(
             "From {}{} to {until}, for {}{breaks}, {share} {noun} for {} failed{others}",
             self.time(start as f64),
