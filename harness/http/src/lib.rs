@@ -14,6 +14,6 @@ mod stall;
 pub use dial::dial;
 pub use http2::{HealthCheck, SharedConnection};
 pub use http2_limits::Http2Limits;
-pub use peek::{PREFACE, peek};
+pub use peek::{PREFACE, peek, peek_up_to};
 pub use pool::{Connection, Pool};
 pub use serve::{Limits, accept, serve, serve_stream, serve_within};

@@ -14,9 +14,8 @@ pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A stream that returns the peeked bytes again.
 struct PeekedStream {
-    first: [u8; PREFACE.len()],
+    first: Vec<u8>,
     at: usize,
-    len: usize,
     stream: Box<dyn Stream>,
 }
 
@@ -25,18 +24,32 @@ struct PeekedStream {
 ///
 /// # Errors
 /// A read failed.
-pub async fn peek(mut stream: Box<dyn Stream>) -> io::Result<Option<(Box<dyn Stream>, bool)>> {
-    let mut first = [0; PREFACE.len()];
+pub async fn peek(stream: Box<dyn Stream>) -> io::Result<Option<(Box<dyn Stream>, bool)>> {
+    peek_up_to(stream, PREFACE.len()).await
+}
+
+/// Like [`peek`], but a read can take up to `size` bytes.
+///
+/// # Errors
+/// A read failed.
+pub async fn peek_up_to(
+    mut stream: Box<dyn Stream>,
+    size: usize,
+) -> io::Result<Option<(Box<dyn Stream>, bool)>> {
+    assert!(size >= PREFACE.len());
+    let mut first = vec![0; size];
     let mut len = 0;
     // Read until the bytes differ from the preface or contain all of it.
-    while len < first.len() && first[..len] == PREFACE[..len] {
+    while len < PREFACE.len() && first[..len] == PREFACE[..len] {
         match stream.read(&mut first[len..]).await? {
             0 => return Ok(None),
             n => len += n,
         }
     }
-    let is_http2 = first[..len] == PREFACE[..len];
-    Ok(Some((Box::new(PeekedStream { first, at: 0, len, stream }), is_http2)))
+    let is_http2 = first[..len].starts_with(PREFACE);
+    first.truncate(len);
+    first.shrink_to_fit();
+    Ok(Some((Box::new(PeekedStream { first, at: 0, stream }), is_http2)))
 }
 
 impl Stream for PeekedStream {
@@ -55,8 +68,8 @@ impl AsyncRead for PeekedStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.at < self.len {
-            let n = buf.remaining().min(self.len - self.at);
+        if self.at < self.first.len() {
+            let n = buf.remaining().min(self.first.len() - self.at);
             buf.put_slice(&self.first[self.at..self.at + n]);
             self.at += n;
             return Poll::Ready(Ok(()));

@@ -1,28 +1,15 @@
 //! One endpoint of a service: its connections, its load and its failure record.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use bytes::Bytes;
 use harness_env::{Env, Lock};
-use harness_http::{Connection, Pool};
-use http::request::Parts;
-use http::{Request, Response};
-use http_body_util::{BodyExt, Full, Limited};
+use http::Response;
 use tokio::time::Instant;
 
 use crate::balance::accrual::{Accrual, Change};
+use crate::balance::call::{Call, Connections};
 use crate::balance::p2c::Node;
-use crate::proxy::BODY_BYTES_MAX;
-
-/// Limit on opening a connection (finagle's `Transporter.ConnectTimeout` default).
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Idle connections kept for each endpoint. linkerd has no limit.
-const IDLE_MAX: usize = 16;
-/// How long an idle connection can be reused. linkerd has no limit.
-const IDLE_TIME: Duration = Duration::from_mins(10);
 
 /// A request to an endpoint without a response.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +36,7 @@ pub enum Failure {
 /// An endpoint of a service.
 pub struct Endpoint {
     address: SocketAddr,
-    pool: Pool,
+    connections: Connections,
     load: AtomicUsize,
     accrual: Lock<Accrual>,
 }
@@ -59,7 +46,7 @@ impl Endpoint {
     pub fn new(env: &Env, address: SocketAddr, rng: harness_env::Rng) -> Self {
         Endpoint {
             address,
-            pool: Pool::new(env, IDLE_MAX, IDLE_TIME),
+            connections: Connections::new(env, address),
             load: AtomicUsize::new(0),
             accrual: Lock::new(Accrual::new(rng)),
         }
@@ -76,45 +63,15 @@ impl Endpoint {
     }
 
     /// Takes an idle connection or opens one, for one request.
-    pub(crate) async fn acquire(&self) -> Result<Session<'_>, Failure> {
+    pub(crate) async fn acquire<C: Call>(&self) -> Result<Session<'_, C>, Failure> {
         let request = ActiveRequest::begin(self);
-        match self.connection().await {
+        match C::connect(&self.connections).await {
             Ok(connection) => Ok(Session { request, connection }),
             Err(error) => {
                 request.end(false);
                 Err(Failure::Unsent { address: self.address, reason: error.to_string() })
             }
         }
-    }
-
-    async fn exchange(
-        &self,
-        mut connection: Connection,
-        parts: &Parts,
-        body: &Bytes,
-    ) -> Result<Response<Bytes>, Failure> {
-        let unsent = |reason: String| Failure::Unsent { address: self.address, reason };
-        let lost = |reason: String| Failure::Lost { address: self.address, reason };
-        let request = Request::from_parts(parts.clone(), Full::new(body.clone()));
-        let response = connection.sender.try_send_request(request).await.map_err(|mut error| {
-            let sent = error.take_message().is_none();
-            let reason = error.error().to_string();
-            if sent { lost(reason) } else { unsent(reason) }
-        })?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| lost(format!("answer: {error}")))?.to_bytes();
-        connection.release();
-        Ok(Response::from_parts(head, body))
-    }
-
-    async fn connection(&self) -> io::Result<Connection> {
-        if let Some(connection) = self.pool.take_idle(self.address).await {
-            return Ok(connection);
-        }
-        let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "connection timed out");
-        let connecting = self.pool.connect(self.address);
-        tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.map_err(timed_out)?
     }
 
     fn accrual(&self) -> std::sync::MutexGuard<'_, Accrual> {
@@ -148,20 +105,20 @@ impl Node for std::sync::Arc<Endpoint> {
 }
 
 /// A request that has a connection.
-pub(crate) struct Session<'a> {
+pub(crate) struct Session<'a, C: Call> {
     request: ActiveRequest<'a>,
-    connection: Connection,
+    connection: C::Connection,
 }
 
-impl Session<'_> {
-    /// Sends a request and waits for the whole response, without a timeout.
+impl<C: Call> Session<'_, C> {
+    /// Sends a request and waits for its response, without a timeout.
     ///
     /// # Errors
     /// There is no response. Status 5xx is a response and not an error, but counts as a failure of
     /// the endpoint (linkerd's response classifier `io.l5d.http.nonRetryable5XX`).
-    pub async fn call(self, parts: &Parts, body: &Bytes) -> Result<Response<Bytes>, Failure> {
+    pub async fn call(self, call: &mut C) -> Result<Response<C::Body>, Failure> {
         let Session { request, connection } = self;
-        let result = request.endpoint.exchange(connection, parts, body).await;
+        let result = call.send(connection, request.endpoint.address).await;
         request.end(result.as_ref().is_ok_and(|response| !response.status().is_server_error()));
         result
     }

@@ -2,6 +2,7 @@
 
 pub mod accrual;
 pub mod budget;
+pub mod call;
 pub mod endpoint;
 pub mod p2c;
 

@@ -80,6 +80,23 @@ pub fn error_response(status: StatusCode, reason: &str) -> Response<Full<Bytes>>
     response
 }
 
+/// Returns whether a request is a call of gRPC.
+pub fn is_grpc(parts: &Parts) -> bool {
+    let content_type = parts.headers.get(header::CONTENT_TYPE);
+    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+}
+
+/// Turns an [`error_response`] into `UNAVAILABLE`. A client of gRPC would not show the reason of a 502.
+pub fn as_grpc_error(mut response: Response<Full<Bytes>>) -> Response<Full<Bytes>> {
+    (*response.status_mut(), *response.body_mut()) = (StatusCode::OK, Full::default());
+    let headers = response.headers_mut();
+    let reason = headers[ERR].to_str().expect("visible ASCII").replace('%', "%25");
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    headers.insert("grpc-status", HeaderValue::from_static("14"));
+    headers.insert("grpc-message", HeaderValue::from_str(&reason).expect("visible ASCII"));
+    response
+}
+
 fn strip(headers: &mut HeaderMap) {
     let named: Vec<HeaderName> = headers
         .get_all(header::CONNECTION)

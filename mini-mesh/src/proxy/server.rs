@@ -1,21 +1,29 @@
 //! Accepts connections and responds to requests.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use harness_env::host::BoxFuture;
-use harness_env::{Env, Listener};
-use harness_http::serve;
+use harness_env::tasks::Executor;
+use harness_env::{Env, Listener, Stream};
+use harness_http::{Limits, accept, peek_up_to, serve, serve_stream};
 use http::{Method, Request, Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Incoming};
 
+use crate::balance::call::{Streaming, Whole};
+use crate::dtab::Path;
 use crate::proxy::{BODY_BYTES_MAX, admin, message};
-use crate::router::Router;
+use crate::router::{RouteError, Router};
 use crate::{Config, Error};
 
 type ProxyResponse = Response<Full<Bytes>>;
+
+/// The size of hyper's first read. With it, telling the two versions of HTTP apart takes no further read.
+const FIRST_READ: usize = 8192;
 
 /// A proxy with open ports.
 pub struct Server {
@@ -80,15 +88,63 @@ impl Server {
                 serve(&env.tasks(), admin, respond).await;
             });
         }
-        serve(&tasks, proxy, move |request| client(Arc::clone(&router), request)).await;
+        loop {
+            let stream = accept(&*proxy).await;
+            tasks.spawn(serve_client(Arc::clone(&router), tasks.executor(), stream));
+        }
     }
+}
+
+async fn serve_client(router: Arc<Router>, executor: Executor, stream: Box<dyn Stream>) {
+    let Ok(Some((stream, is_http2))) = peek_up_to(stream, FIRST_READ).await else { return };
+    let limits = Limits { accepts_http2: is_http2, ..Limits::default() };
+    let respond = move |request| {
+        let router = Arc::clone(&router);
+        async move {
+            Ok::<_, Infallible>(match is_http2 {
+                true => stream_call(&router, request).await,
+                false => client(&router, request).await.map(boxed),
+            })
+        }
+    };
+    serve_stream(executor, stream, limits, respond).await;
+}
+
+fn boxed(body: Full<Bytes>) -> UnsyncBoxBody<Bytes, hyper::Error> {
+    body.map_err(|never| match never {}).boxed_unsync()
+}
+
+/// Forwards one stream of HTTP/2. Each stream is balanced on its own.
+async fn stream_call(
+    router: &Router,
+    request: Request<Incoming>,
+) -> Response<UnsyncBoxBody<Bytes, hyper::Error>> {
+    let (parts, body) = request.into_parts();
+    let is_grpc = message::is_grpc(&parts);
+    let error = match message::path_of(&parts) {
+        None => message::error_response(StatusCode::BAD_REQUEST, "no authority to route by"),
+        Some(path) => {
+            let mut call = Streaming(Some(Request::from_parts(parts, body)));
+            match router.route(&path, &mut call).await {
+                Ok(response) => return response,
+                Err(error) => bad_gateway(&path, &error),
+            }
+        }
+    };
+    if is_grpc { message::as_grpc_error(error) } else { error }.map(boxed)
+}
+
+fn bad_gateway(path: &Path, error: &RouteError) -> ProxyResponse {
+    let reason = error.to_string();
+    tracing::debug!(kind = "mesh.request.failed", service = %path, "{reason}");
+    message::error_response(StatusCode::BAD_GATEWAY, &reason)
 }
 
 async fn operator(router: Arc<Router>, request: Request<Incoming>) -> ProxyResponse {
     admin::respond(&router, request.method(), request.uri().path())
 }
 
-async fn client(router: Arc<Router>, request: Request<Incoming>) -> ProxyResponse {
+async fn client(router: &Router, request: Request<Incoming>) -> ProxyResponse {
     let (mut parts, body) = request.into_parts();
     if parts.method == Method::CONNECT {
         return message::error_response(
@@ -112,12 +168,8 @@ async fn client(router: Arc<Router>, request: Request<Incoming>) -> ProxyRespons
         Err(error) => return message::error_response(StatusCode::BAD_REQUEST, &error.to_string()),
     };
     message::prepare_request(&mut parts, body.len());
-    match router.route(&path, &parts, &body).await {
+    match router.route(&path, &mut Whole(&parts, &body)).await {
         Ok(response) => message::prepare_response(response),
-        Err(error) => {
-            let reason = error.to_string();
-            tracing::debug!(kind = "mesh.request.failed", service = %path, "{reason}");
-            message::error_response(StatusCode::BAD_GATEWAY, &reason)
-        }
+        Err(error) => bad_gateway(&path, &error),
     }
 }

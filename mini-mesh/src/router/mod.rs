@@ -14,15 +14,14 @@ mod cache;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use harness_env::{Env, Lock};
 use http::Response;
-use http::request::Parts;
 use tokio::time::{Instant, timeout_at};
 
 pub use binding::Binding;
 pub use cache::BindingCache;
 
+use crate::balance::call::Call;
 use crate::balance::{Failure, RetryBudget};
 use crate::dtab::{Dtab, Path};
 use crate::namer::namespace::{Namespace, Resolution};
@@ -91,18 +90,17 @@ impl Router {
     ///
     /// # Errors
     /// The service did not respond.
-    pub async fn route(
+    pub async fn route<C: Call>(
         &self,
         path: &Path,
-        parts: &Parts,
-        body: &Bytes,
-    ) -> Result<Response<Bytes>, RouteError> {
+        call: &mut C,
+    ) -> Result<Response<C::Body>, RouteError> {
         let budget = self.budget.as_deref();
         if let Some(budget) = budget {
             budget.lock().deposit(Instant::now());
         }
         loop {
-            match self.dispatch(path, parts, body).await {
+            match self.dispatch(path, call).await {
                 Err(RouteError::Endpoint(Failure::Unsent { .. }))
                     if budget.is_some_and(|budget| budget.lock().withdraw(Instant::now())) => {}
                 result => return result,
@@ -111,12 +109,11 @@ impl Router {
     }
 
     /// Binds a request and sends it to an endpoint that takes it.
-    async fn dispatch(
+    async fn dispatch<C: Call>(
         &self,
         path: &Path,
-        parts: &Parts,
-        body: &Bytes,
-    ) -> Result<Response<Bytes>, RouteError> {
+        call: &mut C,
+    ) -> Result<Response<C::Body>, RouteError> {
         let mut deadline = Instant::now() + BINDING_TIMEOUT;
         let no_hosts = || RouteError::NoHosts { path: path.clone(), dtab: self.dtab.clone() };
         let target = self.dtab.delegate(path).ok_or_else(no_hosts)?;
@@ -135,8 +132,8 @@ impl Router {
         let (mut requeues, mut effort) = (binding.requeues(), EFFORT);
         loop {
             let endpoint = binding.pick(&service).ok_or_else(no_hosts)?;
-            match timeout_at(deadline, endpoint.acquire()).await {
-                Ok(Ok(session)) => match session.call(parts, body).await {
+            match timeout_at(deadline, endpoint.acquire::<C>()).await {
+                Ok(Ok(session)) => match session.call(call).await {
                     Err(Failure::Unsent { .. }) if binding.is_open() && requeues.take() => {
                         (deadline, effort) = (Instant::now() + BINDING_TIMEOUT, EFFORT);
                     }
