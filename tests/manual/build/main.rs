@@ -19,6 +19,7 @@ const CONTEXTS: [(&str, &str); 8] = [
         "let listener = any();
          let stop = std::future::pending::<()>();",
     ),
+    ("docs/library/grpc.md", "use anatomy_cluster::Chaos;"),
     ("docs/library/images.md", "use anatomy_cluster::{Chaos, Program};"),
     ("docs/search.md", "use anatomy_cluster::{Chaos, Program, Suite};"),
     ("docs/library/programs.md", "use anatomy_cluster::{Postgres, Program, Redis};"),

@@ -272,6 +272,14 @@ fn services_start_in_order_and_share_their_volumes_but_not_the_files_of_the_user
 }
 
 #[test]
+fn service_can_be_named_test() {
+    require_images!(COMPOSE);
+    let services = "  app: {<<: *base}\n  test: {<<: *base}";
+    let text = compose(services, "app", "getent hosts test | wc -l").unwrap();
+    assert!(text.starts_with("app test") && text.ends_with("| 1"), "{text}");
+}
+
+#[test]
 fn stack_that_cannot_start_says_why() {
     require_images!(COMPOSE);
     for (service, expected) in [

@@ -1,6 +1,8 @@
 //! `anatomy search`, with the services of `tests/programs/shop`.
 
+mod designs;
 mod gateway;
+mod grpc;
 mod secrets;
 mod verdicts;
 
@@ -298,13 +300,13 @@ fn problem_without_a_fault_is_explained() {
     }
 }
 
-#[test]
-#[ignore = "slow"]
-fn interrupted_search_says_what_it_has_tried_and_leaves_no_files() {
-    let Some(project) = Project::new(WRITE_AND_READ) else { return };
+/// Sends SIGINT once the search has printed `cue`. Returns its output and its JSON.
+fn interrupt(project: &Project, traits: &str, cue: &str) -> (String, Value) {
     let temporary = tempfile::tempdir().expect("a directory");
-    let line = "anatomy search --program 'api=python3 store.py' --schedules 1000000 --json r.json -- sh suite.sh";
-    let mut command = project.command(line);
+    let line = format!(
+        "anatomy search --program 'api=python3 store.py {traits}' --schedules 1000000 --json r.json -- sh suite.sh"
+    );
+    let mut command = project.command(&line);
     let mut child = command
         .env("TMPDIR", temporary.path())
         .stdout(Stdio::piped())
@@ -312,10 +314,7 @@ fn interrupted_search_says_what_it_has_tried_and_leaves_no_files() {
         .spawn()
         .expect("it starts");
     let mut messages = BufReader::new(child.stderr.take().expect("a pipe")).lines();
-    messages
-        .find(|line| line.as_ref().expect("a line").contains(" of 1000000"))
-        .expect("progress")
-        .expect("a line");
+    messages.find(|line| line.as_ref().expect("a line").contains(cue)).expect(cue).expect("a line");
     rustix::process::kill_process(
         rustix::process::Pid::from_child(&child),
         rustix::process::Signal::INT,
@@ -324,13 +323,30 @@ fn interrupted_search_says_what_it_has_tried_and_leaves_no_files() {
     let mut summary = String::new();
     child.stdout.take().expect("a pipe").read_to_string(&mut summary).expect("text");
     assert_eq!(child.wait().expect("it ends").code(), Some(130));
+    assert_eq!(temporary.path().read_dir().expect("a directory").count(), 0);
+    (summary, serde_json::from_str(&project.read("r.json")).expect("JSON"))
+}
+
+#[test]
+#[ignore = "slow"]
+fn interrupted_search_says_what_it_has_tried_and_leaves_no_files() {
+    let Some(project) = Project::new(WRITE_AND_READ) else { return };
+    let (summary, json) = interrupt(&project, "", " of 1000000");
     assert!(
         summary.starts_with("interrupted by SIGINT: no finding in ")
             && summary.contains("single faults"),
         "{summary}"
     );
-    assert!(project.read("r.json").contains(r#""verdict": "interrupted""#));
-    assert_eq!(temporary.path().read_dir().expect("a directory").count(), 0);
+    assert_eq!(json["verdict"], "interrupted");
+}
+
+#[test]
+#[ignore = "slow"]
+fn interruption_during_shrinking_keeps_the_finding() {
+    let Some(project) = Project::new(WRITE_AND_READ) else { return };
+    let (summary, json) = interrupt(&project, "forgets", "shrinking it");
+    assert!(summary.contains("interrupted by SIGINT: 1 finding in "), "{summary}");
+    assert_eq!(json["verdict"], "failed");
 }
 
 #[test]

@@ -24,7 +24,6 @@ use crate::hosts::launch::{check_settings, start_test_process};
 use crate::hosts::units::units;
 use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
-use crate::model::message::hide;
 use crate::model::naming::{TEST_HOST, process_label, spare_addresses, spare_host};
 use crate::model::outcome::{Failure, Reason, Run, Transcript};
 use crate::model::wording::Phrase;
@@ -42,6 +41,7 @@ use crate::state::observer::observer;
 use crate::state::report::{Shown, fail, report};
 use crate::state::timeline::{Length, timeline};
 use crate::state::{self, config, secrets, world};
+use harness_wire::hide;
 
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 const LOGS_BEFORE_A_FAULT: usize = 3;

@@ -74,7 +74,7 @@ impl Suite {
         self
     }
 
-    /// Lets the gateway repeat further requests, such as `POST /search/*` or `PATCH`.
+    /// Lets the gateway repeat further requests, such as `POST /search/*`, `PATCH` or the gRPC method `bank.Ledger/Read`.
     pub fn repeat(mut self, pattern: &str) -> Self {
         self.rules.repeats.push((pattern.to_owned(), true));
         self

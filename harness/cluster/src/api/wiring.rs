@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use harness_sim::io_events::Message;
 use harness_sim::{ProcessId, World};
 use tokio::sync::watch;
 
@@ -32,6 +33,7 @@ use crate::state::disturbance::Disturbance;
 use crate::state::observer::Observer;
 use crate::state::report::Report;
 use crate::state::timeline::{Timeline, timeline};
+use crate::state::transfer::Transfer;
 use crate::state::{self, config, world};
 
 /// `hosts` are the machines that exist before the test adds any.
@@ -89,44 +91,39 @@ fn observe_io() {
             return;
         }
         // Most of the traffic in a cluster is between our own servers.
-        if let Some(message) = &event.message
-            && injector().is_some_and(|injector| injector.ignores([event.process, message.peer]))
-        {
+        let is_ignored = |message: &&Message| {
+            injector().is_some_and(|injector| injector.ignores([event.process, message.peer]))
+        };
+        let (ignored, conversations) = (event.message.as_ref().filter(is_ignored), conversations());
+        if ignored.is_some_and(|message| !conversations.needs(&event, message)) {
             return;
         }
-        let transfer = conversations().follow(event);
-        let event = &transfer.event;
-        #[cfg(feature = "programs")]
-        note_secrets(&transfer);
-        if let Some(message) = event.message.as_ref().filter(|_| has_report)
-            && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
-            && !enters_gateway(event.process, message.flow)
-        {
-            timeline().record(&transfer);
+        let is_watched = ignored.is_none();
+        let transfer = conversations.follow(event, is_watched);
+        if is_watched {
+            watch_call(&transfer, has_report);
         }
-        match injector() {
-            Some(injector) => injector.on_call(event.process, Some(&transfer)),
-            None => random_chaos().on_io(&transfer),
-        }
+        conversations.settle(&transfer);
     });
     datagrams::observe();
 }
 
-/// A suite and its services print the tokens and cookies of their HTTP messages.
-#[cfg(feature = "programs")]
-fn note_secrets(transfer: &crate::state::conversations::Transfer) {
-    use harness_sim::io_events::Operation;
-
-    use crate::model::message::Exchange;
-    /// Most heads are shorter.
-    const SCANNED_BYTES: usize = 4096;
-    if let Some((message, decoded)) = transfer.event.message.as_ref().zip(transfer.decoded.as_ref())
-        && matches!(decoded.exchange, Some(Exchange::HttpRequest | Exchange::HttpResponse))
-        && transfer.event.operation == Operation::Write
-        && programs().is_suite_running.get()
+fn watch_call(transfer: &Transfer, has_report: bool) {
+    let event = &transfer.event;
+    // A suite and its services print the tokens and cookies of their HTTP messages.
+    #[cfg(feature = "programs")]
+    if !transfer.heads.is_empty() && programs().is_suite_running.get() {
+        state::secrets().borrow_mut().learn_text(&transfer.heads);
+    }
+    if let Some(message) = event.message.as_ref().filter(|_| has_report)
+        && [event.process, message.peer].iter().any(|process| user_code().includes(*process))
+        && !enters_gateway(event.process, message.flow)
     {
-        let start = &message.bytes[..message.bytes.len().min(SCANNED_BYTES)];
-        state::secrets().borrow_mut().learn_text(&String::from_utf8_lossy(start));
+        timeline().record(transfer);
+    }
+    match injector() {
+        Some(injector) => injector.on_call(event.process, Some(transfer)),
+        None => random_chaos().on_io(transfer),
     }
 }
 

@@ -7,11 +7,11 @@ use std::rc::Rc;
 use harness_sim::{Fate, FaultId};
 
 use super::places::{Key, Scoped};
-use crate::hosts::places::place_of;
+use crate::hosts::places::places_of;
 use crate::hosts::target::Target;
-use crate::state::conversations::Transfer;
 use crate::state::observer::observer;
 use crate::state::report::{Effect, EntryId, Shown, report};
+use crate::state::transfer::Transfer;
 use crate::state::{self, world};
 
 /// Ends a fault.
@@ -51,7 +51,7 @@ impl ActiveFault {
 
 /// A search fails if no run meets this, so a misspelt pattern cannot remove coverage.
 fn aim_condition(pattern: &str) -> String {
-    format!("a statement, request or file matches {pattern:?}")
+    format!("a statement, request or file that matches {pattern:?}")
 }
 
 pub(crate) struct Faults {
@@ -96,8 +96,8 @@ impl Faults {
     /// Returns whether a `chaos` call may start a fault at a call, or without one.
     pub fn aims_at(&self, chaos: EntryId, call: Option<&Transfer>) -> bool {
         let is_meant = |patterns: &Vec<String>| {
-            let Some(place) = call.and_then(place_of) else { return false };
-            let matches = patterns.iter().filter(|pattern| place.matches(pattern));
+            let places = call.map_or_default(places_of);
+            let matches = patterns.iter().filter(|it| places.iter().any(|place| place.matches(it)));
             matches.map(|pattern| observer().evaluate(aim_condition(pattern), true)).count() > 0
         };
         self.aims.borrow().get(&chaos).is_none_or(is_meant)
@@ -152,6 +152,10 @@ impl Faults {
 
     pub(super) fn is_active(&self, fault: ActiveFault) -> bool {
         self.active.borrow().contains_key(&fault.entry)
+    }
+
+    pub(super) fn lasts(&self, chaos: EntryId) -> bool {
+        self.is_active(ActiveFault { entry: chaos })
     }
 
     pub(super) fn any_is_active(&self) -> bool {

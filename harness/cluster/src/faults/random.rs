@@ -22,8 +22,9 @@ use super::victim::{Injection, Request, Victim};
 use crate::hosts::machines::machines;
 use crate::hosts::target::Target;
 use crate::model::kinds::{Action, Chaos};
-use crate::state::conversations::Transfer;
+use crate::state::conversations::conversations;
 use crate::state::report::{EntryId, report};
+use crate::state::transfer::Transfer;
 use crate::state::{self, config, world};
 
 const GAP: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(10);
@@ -55,7 +56,11 @@ struct Waiter {
     /// The number of such calls that it lets pass.
     skipped: u64,
     sender: oneshot::Sender<Trigger>,
+    act: Option<Act>,
 }
+
+/// Starts a fault within the call that triggers it, which is the last chance to change that call's message.
+type Act = Box<dyn FnOnce(Trigger)>;
 
 #[derive(Clone, Copy)]
 enum Need {
@@ -99,15 +104,14 @@ impl RandomChaos {
                 }
                 let mut trigger = trigger.take().unwrap_or_default();
                 while faults().is_narrowed(entry) && !trigger.is_at_call {
-                    trigger = next_call(Some(entry), target.clone(), Need::AnyCall, 0, GAP.end)
-                        .await
-                        .unwrap_or_default();
+                    trigger =
+                        next_call(Some(entry), target.clone(), (Need::AnyCall, None), 0, GAP.end)
+                            .await
+                            .unwrap_or_default();
                 }
-                let Some(injected) = inject(entry, &target, &kinds, trigger, &mut rng).await else {
+                if inject(entry, &target, &kinds, trigger, &mut rng, undo.clone()).await.is_none() {
                     continue;
-                };
-                undo.set(Some(injected));
-                report().mark_effective(entry);
+                }
                 let [short, long] = fault_lengths();
                 let length = if rng.chance(0.5) { short } else { long };
                 sleep(rng.duration(length)).await;
@@ -122,12 +126,22 @@ impl RandomChaos {
     }
 
     pub fn on_io(&self, transfer: &Transfer) {
-        let mut waiters = self.waiters.borrow_mut();
-        waiters.retain(|waiter| !waiter.sender.is_closed());
+        let is_waiting = |waiter: &Waiter| {
+            !waiter.sender.is_closed() && waiter.chaos.is_none_or(|chaos| faults().lasts(chaos))
+        };
+        self.waiters.borrow_mut().retain(is_waiting);
+        if !self.waiters.borrow().is_empty() {
+            self.offer(transfer);
+            transfer.streams().for_each(|stream| self.offer(&stream));
+        }
+    }
+
+    fn offer(&self, transfer: &Transfer) {
         let (event, message) = (&transfer.event, Sent::of(transfer));
         let is_due = |waiter: &mut Waiter| {
             let is_victim = |process| Victim::of_process(&waiter.programs, process).is_some();
             let counts = match waiter.need {
+                Need::AnyCall | Need::Request if transfer.is_one_stream => false,
                 Need::AnyCall => is_victim(event.process),
                 Need::Request => is_victim(event.process) && Request::of(event).is_some(),
                 Need::Message(action) => message.is_some_and(|sent| {
@@ -140,13 +154,13 @@ impl RandomChaos {
             waiter.skipped = waiter.skipped.saturating_sub(counts.into());
             is_due
         };
-        if let Some(index) = waiters.iter_mut().position(is_due) {
-            _ = waiters.remove(index).sender.send(Trigger {
-                request: Request::of(event),
-                message,
-                is_at_call: true,
-            });
+        let Some(index) = self.waiters.borrow_mut().iter_mut().position(is_due) else { return };
+        let Waiter { sender, act, .. } = self.waiters.borrow_mut().remove(index);
+        let mut trigger = Trigger { request: Request::of(event), message, is_at_call: true };
+        if let Some(act) = act {
+            act(std::mem::take(&mut trigger));
         }
+        _ = sender.send(trigger);
     }
 
     /// Returns whether a fault has had an effect, or `None` if there has been no random chaos.
@@ -162,7 +176,7 @@ async fn wait_for_first(chaos: Option<EntryId>, target: &Target, rng: &mut Rng) 
     }
     // A third of the draws skip no call, half at most one, and a tenth more than 17.
     let skipped = 2_000_000 / (1 + rng.below(1_000_000)) - 2;
-    next_call(chaos, target.clone(), Need::AnyCall, skipped, rng.duration(GAP))
+    next_call(chaos, target.clone(), (Need::AnyCall, None), skipped, rng.duration(GAP))
         .await
         .unwrap_or_default()
 }
@@ -174,13 +188,15 @@ fn fault_lengths() -> [Range<Duration>; 2] {
     [start..middle, middle..end]
 }
 
+/// Puts the end of the fault into `undo`. Returns `None` if no fault has started.
 async fn inject(
     chaos: EntryId,
     target: &Target,
     kinds: &[Chaos],
     trigger: Trigger,
     rng: &mut Rng,
-) -> Option<Undo> {
+    undo: Rc<Cell<Option<Undo>>>,
+) -> Option<()> {
     let hosts = target.hosts();
     let (host, &kind) = rng.pick(&hosts).zip(rng.pick(kinds))?;
     let victims = Victim::all_on(target, host);
@@ -192,22 +208,26 @@ async fn inject(
         Victim { programs, ..victims.first()?.clone() }
     };
     let mut injection = draw_parameters(kind, &victim.host, rng);
-    let action = injection.action;
-    let wait = |need| next_call(Some(chaos), victim.programs.clone(), need, 0, GAP.end);
-    let trigger = match kind {
+    let (action, programs) = (injection.action, victim.programs.clone());
+    let begin = move |trigger: Trigger| {
+        (injection.request, injection.message) = (trigger.request, trigger.message);
+        random_chaos().injected.borrow_mut().push(report().next_entry());
+        undo.set(Some(victim.inject(injection)));
+        report().mark_effective(chaos);
+    };
+    let wait = |need| next_call(Some(chaos), programs, need, 0, GAP.end);
+    match kind {
         Chaos::LostReply | Chaos::ConnectionReset if trigger.request.is_none() => {
-            wait(Need::Request).await?
+            begin(wait((Need::Request, None)).await?);
         }
         _ if action.traits().needs_message
             && !trigger.message.is_some_and(|it| it.allows(action)) =>
         {
-            wait(Need::Message(action)).await?
+            wait((Need::Message(action), Some(Box::new(begin)))).await?;
         }
-        _ => trigger,
-    };
-    (injection.request, injection.message) = (trigger.request, trigger.message);
-    random_chaos().injected.borrow_mut().push(report().next_entry());
-    Some(victim.inject(injection))
+        _ => begin(trigger),
+    }
+    Some(())
 }
 
 fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
@@ -229,7 +249,11 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
             injection.peer = Some(peer.map_or(host, String::as_str).to_owned());
             injection.action = actions[rng.below(actions.len() as u64) as usize];
         }
-        Chaos::DatabaseError | Chaos::HttpError => {
+        // Few calls wait for a window update.
+        Chaos::HeldMessage if conversations().has_streams() && rng.chance(0.5) => {
+            injection.action = Action::HoldStream;
+        }
+        Chaos::DatabaseError | Chaos::HttpError | Chaos::GoAway | Chaos::StreamReset => {
             injection.action = *rng.pick(actions).expect("a kind has actions");
         }
         _ => {}
@@ -240,11 +264,18 @@ fn draw_parameters(kind: Chaos, host: &str, rng: &mut Rng) -> Injection {
 async fn next_call(
     chaos: Option<EntryId>,
     programs: Target,
-    need: Need,
+    (need, act): (Need, Option<Act>),
     skipped: u64,
     limit: Duration,
 ) -> Option<Trigger> {
     let (sender, trigger) = oneshot::channel();
-    random_chaos().waiters.borrow_mut().push(Waiter { chaos, programs, need, skipped, sender });
+    random_chaos().waiters.borrow_mut().push(Waiter {
+        chaos,
+        programs,
+        need,
+        skipped,
+        sender,
+        act,
+    });
     timeout(limit, trigger).await.ok()?.ok()
 }

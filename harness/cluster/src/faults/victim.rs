@@ -17,7 +17,7 @@ use crate::hosts::target::Target;
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
-use crate::model::kinds::Action;
+use crate::model::kinds::{Action, SKEW_SECONDS};
 use crate::model::naming::TEST_HOST;
 use crate::state::disturbance::Lasting;
 use crate::state::report::{Effect, Shown, report};
@@ -25,8 +25,6 @@ use crate::state::timeline::timeline;
 use crate::state::world;
 
 /// The faults of chaos differ for each seed, so snapshots leave them out.
-/// How far a search shifts a clock.
-pub(crate) const SKEW_SECONDS: f64 = 30.0;
 const SHOWN: Shown = Shown::OnFailure;
 
 /// The part of a target that one fault hits.
@@ -176,6 +174,12 @@ impl Victim {
             Action::FillDisk => return break_disk(host.into(), machine::full_disk),
             Action::FailDisk => return break_disk(host.into(), machine::failing_disk),
             Action::Hold
+            | Action::HoldStream
+            | Action::HoldWindows
+            | Action::GoAway
+            | Action::Exclude
+            | Action::ResetStream
+            | Action::CutStream
             | Action::Cancel
             | Action::EndSession
             | Action::RefuseRequest

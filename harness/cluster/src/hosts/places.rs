@@ -1,14 +1,23 @@
 //! Names the [`Place`] of a call.
 
+use harness_sim::io_events::IoEvent;
+
 use super::units::units;
-use crate::model::message::without_ids;
 use crate::model::naming::TEST_HOST;
 use crate::model::place::{Place, PlaceKind};
-use crate::state::conversations::Transfer;
 use crate::state::directory::directory;
+use crate::state::requests::Request;
+use crate::state::transfer::Transfer;
+use harness_wire::without_ids;
+
+pub(crate) fn places_of(Transfer { event, parts, .. }: &Transfer) -> Vec<Place> {
+    let requests = parts.iter().map(|part| part.request.as_deref());
+    let of_file = event.file.is_some().then_some(None);
+    requests.chain(of_file).filter_map(|request| place_of(event, request)).collect()
+}
 
 /// A reply has the place of its request.
-pub(crate) fn place_of(Transfer { event, request, .. }: &Transfer) -> Option<Place> {
+pub(crate) fn place_of(event: &IoEvent, request: Option<&Request>) -> Option<Place> {
     let (kind, owner, text) = match (request, &event.file) {
         (Some(it), _) if it.subject.is_statement => {
             (PlaceKind::Statement, it.server, it.subject.name.clone())

@@ -7,10 +7,10 @@ use std::time::Duration;
 use harness_env::WallTime;
 use serde::{Deserialize, Serialize};
 
-use super::message::Secrets;
 use super::schedule::Schedule;
 use super::suite::Guidance;
 use super::wording::{Library, Wording};
+use harness_wire::Secrets;
 
 /// 1 January 2027. It is fixed, so that a seed repeats, and recent, so that real certificates are valid.
 const DEFAULT_START: i64 = 1_798_761_600;

@@ -5,6 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// How far a search shifts a clock.
+pub(crate) const SKEW_SECONDS: f64 = 30.0;
+
 /// What schedules and the planner know about an action.
 pub(crate) struct Traits {
     /// The word between the victim and the peer, if the action has a peer.
@@ -33,6 +36,7 @@ const SUDDEN: Traits = Traits {
 const STOP: Traits = Traits { stops_programs: true, ..SUDDEN };
 const GRADUAL: Traits = Traits { call_cost: 3, pair_cost: 1, ..SUDDEN };
 const DISK: Traits = Traits { call_cost: 3, ..SUDDEN };
+const HOLD: Traits = Traits { needs_message: true, ..SUDDEN };
 const ERROR: Traits = Traits { needs_message: true, is_instant: true, pair_cost: 2, ..SUDDEN };
 
 const fn cut(peer_word: &'static str) -> Traits {
@@ -54,10 +58,11 @@ macro_rules! kinds {
 
         impl Chaos {
             /// Every kind that any deployment can meet, including those that later releases add. It lacks
-            /// [`Failover`](Self::Failover), [`NewAddress`](Self::NewAddress) and [`HttpError`](Self::HttpError). A
+            /// [`Failover`](Self::Failover), [`NewAddress`](Self::NewAddress), [`HttpError`](Self::HttpError) and
+            /// [`StreamReset`](Self::StreamReset). A
             /// [search](crate::Builder::search) spends no runs on the kinds that cannot affect their target.
             pub const ANY: &[Chaos] = match &[$(Chaos::$kind),+] {
-                [others @ .., Chaos::Failover, Chaos::NewAddress, Chaos::HttpError] => others,
+                [others @ .., Chaos::Failover, Chaos::NewAddress, Chaos::HttpError, Chaos::StreamReset] => others,
                 _ => panic!("the kinds that a test has to name come last"),
             };
 
@@ -96,6 +101,11 @@ macro_rules! kinds {
 
             pub fn is_crash(self) -> bool {
                 self.traits().stops_programs && self != Action::Pause
+            }
+
+            /// Returns whether it counts the messages of a stream, in a protocol that has streams.
+            pub fn can_aim_at_stream(self) -> bool {
+                self.traits().needs_message && self != Action::Hold
             }
 
             pub fn kind(self) -> Option<Chaos> {
@@ -167,7 +177,12 @@ kinds! {
     /// Makes a host's disk fail with I/O errors. A program loses the data of a failed sync.
     FailingDisk "failing-disk" { FailDisk "fail the disk of" Traits { pair_cost: 1, ..DISK } }
     /// Holds one TCP message that a host sends or is sent, so that those on other connections overtake it.
-    HeldMessage "held-message" { Hold "hold" Traits { needs_message: true, ..SUDDEN } }
+    /// With HTTP/2 and gRPC, it can also hold only one stream's data, or the window updates.
+    HeldMessage "held-message" {
+        Hold "hold" HOLD,
+        HoldStream "stall the stream at" Traits { call_cost: 1, ..HOLD },
+        HoldWindows "withhold the window updates from" HOLD,
+    }
     /// Makes PostgreSQL cancel a statement, or terminate its session. The target can be the client or the server.
     DatabaseError "database-error" {
         Cancel "cancel" ERROR,
@@ -176,16 +191,28 @@ kinds! {
     /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. Only a
     /// [search](crate::Builder::search) injects it.
     Stall "stall" { Stall "stall a thread of" SUDDEN }
+    /// Shuts an HTTP/2 or gRPC connection down gracefully, before, during or after a call, as a server or a proxy does
+    /// when a connection has reached its maximum age. Each call that has arrived is finished.
+    GoAway "go-away" {
+        GoAway "send GOAWAY after" Traits { call_cost: 1, ..ERROR },
+        Exclude "send GOAWAY before" Traits { call_cost: 1, ..ERROR },
+    }
     /// Switches a `Postgres` or a `Redis` to a new server without losing data, as a managed database does. Its name
     /// leads to the new one, and open connections stay on the old one, which is read-only from then on.
     Failover "failover" { FailOver "fail over" Traits { is_instant: true, ..SUDDEN } }
     /// Kills a host's program, and restarts it later with another IP address, as happens to a pod or a container.
     NewAddress "new-address" { Move "give a new address to" Traits { pair_cost: 1, ..STOP } }
-    /// Answers an HTTP/1 request with a 503, before or after the server has handled it. Only a proxy in between
-    /// could do that, so [`ANY`](Self::ANY) leaves it out.
+    /// Answers an HTTP request with a 503, or a gRPC call with `UNAVAILABLE`, before or after the server has handled it.
+    /// Only a proxy in between could do that, so [`ANY`](Self::ANY) leaves it out.
     HttpError "http-error" {
         RefuseRequest "answer 503 to" ERROR,
         ReplaceResponse "send 503 in place of" ERROR,
+    }
+    /// Resets one stream of HTTP/2 or gRPC, before its response or within it, while its connection goes on. That mostly
+    /// takes a proxy, so [`ANY`](Self::ANY) leaves it out.
+    StreamReset "stream-reset" {
+        ResetStream "reset the stream at" ERROR,
+        CutStream "reset the stream within" ERROR,
     }
 }
 

@@ -4,7 +4,6 @@ pub(crate) mod config;
 pub(crate) mod error;
 pub(crate) mod inputs;
 pub(crate) mod kinds;
-pub(crate) mod message;
 pub(crate) mod naming;
 pub(crate) mod observed;
 pub(crate) mod outcome;

@@ -5,9 +5,9 @@ use std::fmt;
 use harness_sim::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::message::Secrets;
 use super::observed::Observed;
 use super::schedule::Schedule;
+use harness_wire::Secrets;
 
 /// A run that passed.
 ///

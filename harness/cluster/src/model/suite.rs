@@ -107,6 +107,7 @@ pub(crate) struct Pass {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Protocol {
+    /// Any version, and gRPC.
     Http,
     /// That of PostgreSQL or Redis.
     Store,
@@ -131,6 +132,7 @@ pub(crate) struct Exchange {
     pub is_write: bool,
     /// How long it has taken, if it has ended after the first fault's start.
     pub delay: Duration,
+    /// That of gRPC for such a call, and otherwise that of HTTP.
     pub status: Option<u16>,
     pub is_error: bool,
     /// How often the gateway has sent it again.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use harness_sim::posix::unsimulated;
 
-use crate::model::message::hide;
+use harness_wire::hide;
 
 pub(super) const TITLE: &str = "faults and notes";
 pub(super) const SHOWN_ENTRIES: usize = 40;

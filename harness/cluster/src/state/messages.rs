@@ -10,7 +10,8 @@ use harness_sim::ProcessId;
 use super::conversations::{Flow, reversed};
 use super::journal::LAST_MESSAGES;
 use super::report::EntryId;
-use crate::model::message::{Decoded, readable_text};
+use super::world;
+use harness_wire::{Decoded, Weight, readable_text};
 
 const SHOWN_MESSAGES: usize = 24;
 /// A race has at least two requests.
@@ -18,6 +19,9 @@ const SHOWN_MESSAGES_OF_A_RACE: usize = 40;
 
 /// Equal messages that are closer than this belong to concurrent calls.
 const RETRY_GAP: Duration = Duration::from_millis(100);
+
+/// A message that is younger at the end of the run had no chance to be read.
+const FLIGHT_TIME: Duration = Duration::from_millis(2);
 
 /// The messages that the user's code has sent or was sent.
 #[derive(Default)]
@@ -46,6 +50,8 @@ pub(super) struct Message {
     pub head: Vec<u8>,
     pub decoded: Option<Rc<Decoded>>,
     pub fate: Fate,
+    /// Whether later messages of its own connection can overtake it.
+    pub is_held_alone: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,8 +71,11 @@ impl Message {
     }
 
     pub fn is_telling(&self) -> bool {
-        let is_setup = self.decoded.as_ref().is_some_and(|decoded| decoded.is_setup);
-        self.fate != Fate::Sent || !(is_setup || self.text().is_empty())
+        self.fate != Fate::Sent || self.weight() == Weight::Work && !self.text().is_empty()
+    }
+
+    pub fn weight(&self) -> Weight {
+        self.decoded.as_ref().map_or(Weight::Work, |decoded| decoded.weight)
     }
 
     /// Returns the flow from its client to its server.
@@ -76,6 +85,20 @@ impl Message {
 }
 
 impl Messages {
+    pub fn is_never_read(&self, message: &Message) -> bool {
+        self.reads.get(&message.flow).is_none_or(|read| *read < message.at)
+            && world().now() >= message.at + FLIGHT_TIME
+    }
+
+    /// Returns whether it is more than a ping, a window update or the like that has gone its way.
+    pub fn matters(&self, message: &Message) -> bool {
+        match message.weight() {
+            Weight::Probe if self.is_never_read(message) => true,
+            Weight::Probe | Weight::Routine => message.fate != Fate::Sent,
+            Weight::Work | Weight::Setup => true,
+        }
+    }
+
     /// Labels the connections between two processes if the messages of one surround those of another.
     pub fn label(&self, shown: &[usize]) -> Labels {
         let shown = shown.iter().map(|index| &self.recent[*index]).filter(|it| !it.is_datagram);
@@ -129,7 +152,11 @@ impl Messages {
         // In a race, the start of each connection would push its statements out.
         let is_race = self.is_race;
         let retries = self.retries();
-        let messages = self.recent.iter().enumerate().filter(|(index, _)| !retries.contains(index));
+        let messages = self
+            .recent
+            .iter()
+            .enumerate()
+            .filter(|(index, it)| self.matters(it) && !retries.contains(index));
         for (index, message) in
             messages.filter(|(_, it)| !is_race || it.decoded.is_none() || it.is_telling())
         {

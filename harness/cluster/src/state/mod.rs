@@ -17,6 +17,7 @@ pub(crate) mod report;
 pub(crate) mod requests;
 pub(crate) mod retry;
 pub(crate) mod timeline;
+pub(crate) mod transfer;
 
 use std::any::{Any, type_name};
 use std::cell::{Cell, RefCell};
@@ -25,7 +26,7 @@ use std::rc::Rc;
 use harness_sim::World;
 
 use crate::model::config::Config;
-use crate::model::message::Secrets;
+use harness_wire::Secrets;
 
 const OUTSIDE: &str = "a Sim can only be used inside its run";
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use harness_env::rng::derive;
 use harness_sim::ProcessId;
 
-use crate::model::message::{Effect, Subject};
+use harness_wire::{Effect, Subject};
 
 pub(crate) struct Request {
     pub subject: Subject,

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use harness_sim::ProcessId;
 use harness_sim::io_events::Operation;
+use harness_wire::Weight;
 use jiff::Timestamp;
 
-use super::conversations::{Flow, Transfer};
+use super::conversations::Flow;
 use super::folding::fold;
 use super::journal::{TITLE, journal, line};
 use super::messages::{Fate, Labels, Message, Messages};
 use super::report::report;
+use super::transfer::Transfer;
 use crate::state::{self, config, world};
 
 const KEPT_MESSAGES: usize = 20_000;
 const KEPT_BYTES: usize = 160;
-/// A message that is younger at the end of the run had no chance to be read.
-const FLIGHT_TIME: Duration = Duration::from_millis(2);
 
 pub(crate) struct Timeline {
     messages: RefCell<Messages>,
@@ -61,11 +61,11 @@ impl Timeline {
         self.messages.borrow().first_fault
     }
 
-    /// Marks the latest message of a flow.
-    pub fn mark_held(&self, flow: Flow) {
+    /// Marks the latest message of a flow. `is_alone` says that the rest of its connection goes on.
+    pub fn mark_held(&self, flow: Flow, is_alone: bool) {
         let messages = &mut *self.messages.borrow_mut();
         if let Some(message) = messages.recent.iter_mut().rfind(|message| message.flow == flow) {
-            message.fate = Fate::Held;
+            (message.fate, message.is_held_alone) = (Fate::Held, is_alone);
             messages.is_race = true;
         }
     }
@@ -102,8 +102,11 @@ impl Timeline {
             head: head.to_vec(),
             decoded: decoded.clone(),
             fate: Fate::Sent,
+            is_held_alone: false,
         };
-        journal(at, || self.describe(&new, &Labels::new()));
+        if new.weight() <= Weight::Setup {
+            journal(at, || self.describe(&new, &Labels::new()));
+        }
         match messages.recent.back_mut() {
             // A header and a body often take two writes.
             Some(last)
@@ -141,19 +144,16 @@ impl Timeline {
 
     fn describe_fate(&self, messages: &Messages, index: usize, labels: &Labels) -> String {
         let message = &messages.recent[index];
-        let is_read = messages.reads.get(&message.flow).is_some_and(|read| *read >= message.at);
         match message.fate {
             Fate::Held => " (held)".to_owned(),
-            _ if !is_read && world().now() >= message.at + FLIGHT_TIME => {
-                " (never read)".to_owned()
-            }
+            _ if messages.is_never_read(message) => " (never read)".to_owned(),
             Fate::Sent => String::new(),
             Fate::Released(since) => {
                 let rivals = messages.recent.range(..index).filter(|other| {
                     other.at >= since
                         && other.is_request
                         && other.is_telling()
-                        && other.flow != message.connection()
+                        && (other.flow != message.connection() || message.is_held_alone)
                         && other.flow[1] == message.connection()[1]
                 });
                 let names = rivals.map(|other| self.names(other, labels)[0].clone());
@@ -169,7 +169,13 @@ impl Timeline {
         let messages = self.messages.borrow();
         let (entries, selected) = match length {
             Length::OneScreen => (fold(report().lines(), messages.first_fault), messages.select()),
-            Length::Complete => (report().lines(), Vec::from_iter(0..messages.recent.len())),
+            Length::Complete => {
+                let all = 0..messages.recent.len();
+                (
+                    report().lines(),
+                    all.filter(|it| messages.matters(&messages.recent[*it])).collect(),
+                )
+            }
         };
         let start =
             Timestamp::from_nanosecond(config().start().0.into()).expect("it is before 2201");
@@ -183,8 +189,9 @@ impl Timeline {
                 text += &line(entry.at, &entry.text);
             }
             // An acknowledgement without text is not worth a line.
-            let mut between = messages.recent.range(unseen..index);
-            if let skipped @ 1.. = between.len()
+            let mut between =
+                messages.recent.range(unseen..index).filter(|it| messages.matters(it));
+            if let skipped @ 1.. = between.clone().count()
                 && (skipped > 2 || between.any(Message::is_telling))
             {
                 text += &format!("{:12} ({skipped} more)\n", "");

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use harness_histories::model::{Call, Counterexample, Outcome};
 
-use crate::model::message::shorten;
+use harness_wire::shorten;
 
 /// The most characters of an operation, a reply or an error.
 const TEXT_MAX: usize = 200;

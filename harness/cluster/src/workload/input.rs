@@ -11,11 +11,11 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::model::inputs::{Shrunk, is_valid_name};
-use crate::model::message::shorten;
 use crate::model::observed::Drawn;
 use crate::state::observer::observer;
 use crate::state::report::fail;
 use crate::state::{config, world};
+use harness_wire::shorten;
 
 /// A report prints this many characters of an input.
 const SHOWN_MAX: usize = 10_000;

@@ -59,7 +59,10 @@ fn narrowed_chaos_leaves_other_requests_alone() {
     assert!(search("CH*GE").unwrap_err().message.contains("paid twice"));
     assert!(search("ship").unwrap().to_string().contains("requests: 1 of 1"));
     let message = search("refund").unwrap_err().message;
-    assert!(message.contains("matches \"refund\""), "{message}");
+    assert!(
+        message.contains("no run met a statement, request or file that matches \"refund\""),
+        "{message}"
+    );
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod chaos_kinds;
 mod environment;
 mod etcd;
 mod faults;
+mod grpc;
 mod inconclusive;
 mod kubernetes;
 mod lines;

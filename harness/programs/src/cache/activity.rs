@@ -40,3 +40,26 @@ impl Drop for Activity {
         _ = FILE.get().map(fs::remove_file);
     }
 }
+
+#[test]
+fn second_process_says_that_it_waits_and_then_what_it_does() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let [note, lock] = ["note", "lock"].map(|name| directory.path().join(name));
+    note_activity_in(note.clone());
+    let first = File::create(&lock)?;
+    first.lock()?;
+    std::thread::scope(|scope| {
+        let second = scope.spawn(|| {
+            let _activity = Activity::begin_alone(&File::create(&lock)?, "testing")?;
+            fs::read_to_string(&note)
+        });
+        let is_waiting = |text: String| text == "waiting for another process that is testing";
+        while !fs::read_to_string(&note).is_ok_and(is_waiting) {
+            std::thread::yield_now();
+        }
+        drop(first);
+        assert_eq!(second.join().expect("it does not panic")?, "testing");
+        assert!(!note.exists());
+        Ok(())
+    })
+}

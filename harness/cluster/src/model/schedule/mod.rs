@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::parse::InvalidSchedule;
-pub(crate) use self::parse::fits_file_name;
+pub(crate) use self::parse::fits_name;
 use super::inputs::Inputs;
 use super::kinds::Action;
 
@@ -126,6 +126,8 @@ pub(crate) enum WordsIn {
     Bytes,
     /// The SQL that it executes. The bytes of a prepared statement do not have that.
     Sql,
+    /// The name of a call that has a part in it, in a protocol with streams. That name is the only word.
+    Call,
 }
 
 impl WordsIn {
@@ -133,6 +135,7 @@ impl WordsIn {
         match self {
             WordsIn::Bytes => "containing",
             WordsIn::Sql => "executing",
+            WordsIn::Call => "in",
         }
     }
 }
@@ -152,6 +155,9 @@ pub(crate) enum Call {
     ReadFrom(String),
     /// A write of this peer to the victim. Only a fault that needs a message starts there.
     MessageFrom(String),
+    /// A message of a call with this name, within a `WriteTo` or a `MessageFrom`. Only a fault that affects one stream
+    /// starts there.
+    Stream(Box<Call>, String),
     Sync,
     /// The same calls as `Sync`, before they have made anything durable.
     DuringSync,
@@ -247,6 +253,10 @@ impl Fault {
     fn describe_place(&self) -> String {
         let Fault { action, victim, peer, moment, file, .. } = self;
         let moment = match moment {
+            Moment::Call(nth, Call::Stream(call, name)) => {
+                let whole = self.moved_to(Moment::Call(*nth, Call::clone(call)));
+                return format!("{} in {name}", whole.describe_place());
+            }
             Moment::Call(nth, Call::WriteTo(peer)) if action.traits().needs_message => {
                 return format!("the {} message from {victim} to {peer}", ordinal(*nth));
             }
@@ -307,6 +317,7 @@ impl Display for Call {
             Call::WriteTo(peer) => write!(f, "write to {peer}"),
             Call::ReadFrom(peer) => write!(f, "read from {peer}"),
             Call::MessageFrom(peer) => write!(f, "message from {peer}"),
+            Call::Stream(call, name) => write!(f, "{call} in {name}"),
             Call::Sync | Call::DuringSync => f.write_str("sync"),
             Call::FileChange | Call::AfterFileChange => f.write_str("file change"),
             Call::Lookup => f.write_str("name lookup"),

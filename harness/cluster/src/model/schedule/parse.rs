@@ -25,10 +25,21 @@ pub struct InvalidSchedule {
 impl Display for InvalidSchedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let example = "kill bank after its 3rd write to etcd, for 500ms";
+        let item = &self.item;
+        let duration = item.split_once(", for ").map(|(_, text)| text.trim_prefix(AT_MOST));
+        let problem =
+            match Action::ALL.iter().find(|action| item.starts_with(action.words().trim_end())) {
+                None => "it starts with no known action or option".to_owned(),
+                Some(_) if duration.is_some_and(|text| parse_duration(text).is_none()) => {
+                    "its duration is no whole number with `s` or `ms`".to_owned()
+                }
+                Some(action) => {
+                    format!("`{}` lacks a valid target or moment", action.words().trim_end())
+                }
+            };
         write!(
             f,
-            "invalid schedule item {:?}; expected a line from a search's report, such as {example:?}",
-            self.item
+            "invalid schedule item {item:?}: {problem}; expected a line from a search's report, such as {example:?}"
         )
     }
 }
@@ -76,6 +87,9 @@ fn parse_fault(text: &str) -> Option<Fault> {
     };
     let fault = fits.then_some(Fault { duration, ending, ..fault })?;
     let Some((keyword, words)) = rest.split_first() else { return Some(fault) };
+    if *keyword == WordsIn::Call.keyword() {
+        return with_call(fault, words);
+    }
     let words_are_in =
         [WordsIn::Bytes, WordsIn::Sql].into_iter().find(|it| it.keyword() == *keyword)?;
     let is_word = |word: &&str| word.chars().all(|letter| letter.is_ascii_alphabetic());
@@ -83,6 +97,18 @@ fn parse_fault(text: &str) -> Option<Fault> {
         words: words.iter().map(|word| (*word).to_owned()).collect(),
         words_are_in,
         ..fault
+    })
+}
+
+/// Adds the name of a call, such as `bank.Ledger/Debit` or `PUT /orders/*`.
+fn with_call(fault: Fault, name: Tokens<'_>) -> Option<Fault> {
+    let is_valid = !name.is_empty() && name.concat().chars().all(fits_name);
+    let name = is_valid.then(|| name.join(" "))?;
+    Some(match fault.moment {
+        Moment::Call(nth, call) if fault.action.can_aim_at_stream() => {
+            Fault { moment: Moment::Call(nth, Call::Stream(Box::new(call), name)), ..fault }
+        }
+        _ => Fault { words: vec![name], words_are_in: WordsIn::Call, ..fault },
     })
 }
 
@@ -139,11 +165,11 @@ fn parse_place(action: Action, tokens: Tokens<'_>) -> Option<(Fault, Tokens<'_>)
         file: file.map(str::to_owned),
         ..Fault::new(action, victim, parse_moment(&moment)?, Duration::ZERO)
     };
-    file.is_none_or(|file| file.chars().all(fits_file_name)).then_some((fault, rest))
+    file.is_none_or(|file| file.chars().all(fits_name)).then_some((fault, rest))
 }
 
-/// Returns whether a schedule can have this character in the name of a file. It also appears in a shell's quotes.
-pub(crate) fn fits_file_name(letter: char) -> bool {
+/// Returns whether a schedule can have this character in the name of a file or a call. It also appears in a shell's quotes.
+pub(crate) fn fits_name(letter: char) -> bool {
     letter.is_alphanumeric() || "*/._-+=@%~:".contains(letter)
 }
 

@@ -29,7 +29,7 @@ fn faults() -> impl Strategy<Value = Fault> {
         Just(Moment::DuringPrevious),
     ];
     let victims = prop_oneof![names(), Just("etcd on etcd-2".to_owned())];
-    let words = select(&["", "COMMIT", "POST for containing"][..]);
+    let words = select(&["", "COMMIT", "POST for containing", "a.B/C", "PUT /in/*"][..]);
     let files = prop::option::of(select(&["of", "wal/*.log", "."][..]));
     let places = (victims, names(), moments, any::<[bool; 2]>());
     (select(Action::ALL), places, words, files, durations()).prop_map(
@@ -43,18 +43,25 @@ fn faults() -> impl Strategy<Value = Fault> {
             let has_message = matches!(&moment, Moment::Call(_, call) if has_peer(call));
             let has_file =
                 !has_message && matches!(&moment, Moment::Call(_, call) if !matches!(call, Call::Lookup | Call::Point(_)));
-            let words =
-                Vec::from_iter(words.split_whitespace().filter(|_| has_message).map(str::to_owned));
+            let is_name = has_message && words.contains('/');
+            let (moment, words, words_are_in) = match moment {
+                Moment::Call(nth, call) if is_name && action.can_aim_at_stream() => {
+                    let call = Call::Stream(Box::new(call), words.to_owned());
+                    (Moment::Call(nth, call), vec![], WordsIn::Bytes)
+                }
+                _ if is_name => (moment, vec![words.to_owned()], WordsIn::Call),
+                _ if !has_message || words.is_empty() => (moment, vec![], WordsIn::Bytes),
+                _ => {
+                    let place = if is_sql { WordsIn::Sql } else { WordsIn::Bytes };
+                    (moment, words.split(' ').map(str::to_owned).collect(), place)
+                }
+            };
             Fault {
                 action,
                 victim,
                 peer: action.traits().peer_word.map(|_| peer),
                 moment,
-                words_are_in: if is_sql && !words.is_empty() {
-                    WordsIn::Sql
-                } else {
-                    WordsIn::Bytes
-                },
+                words_are_in,
                 words,
                 file: file.filter(|_| has_file).map(str::to_owned),
                 duration,
@@ -131,4 +138,17 @@ fn ordinals_are_english() {
         [1, 2, 3, 4, 11, 22, 113].map(ordinal),
         ["1st", "2nd", "3rd", "4th", "11th", "22nd", "113th"]
     );
+}
+
+#[test]
+fn error_names_the_wrong_part() {
+    for (text, expected) in [
+        ("kil a at the start of chaos", "no known action"),
+        ("kill a at the start of chaos, for 1.5s", "its duration"),
+        ("kill a after its first sync, for 1s", "`kill` lacks a valid target or moment"),
+        ("kill", "`kill` lacks"),
+    ] {
+        let error = text.parse::<Schedule>().unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
 }

@@ -16,7 +16,6 @@ use super::stages::{self, Outcome, Task};
 use super::summary::{Coverage, Search};
 use super::trial::{Executor, INTERRUPTED, Status};
 use crate::model::config::Config;
-use crate::model::message::Secrets;
 use crate::model::place::PlaceKind;
 use crate::model::schedule::Schedule;
 use crate::model::symptom::Symptom;
@@ -24,6 +23,7 @@ use crate::model::wording::Wording;
 use crate::runner::activity;
 use crate::runner::settings::Shard;
 use crate::state::directory::{Directory, PARENT};
+use harness_wire::Secrets;
 
 /// The settings that a test takes from its variables.
 #[derive(Clone, Debug)]

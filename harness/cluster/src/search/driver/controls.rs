@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use super::trial::{Deadline, Executor, Trial};
-use crate::faults::victim::SKEW_SECONDS;
 use crate::model::config::Detail;
-use crate::model::kinds::Action;
+use crate::model::kinds::{Action, SKEW_SECONDS};
 use crate::model::schedule::Schedule;
 use crate::model::suite::{Alarm, Guidance, Pass, Protocol, Role, SuiteRun};
 use crate::model::symptom::Symptom;

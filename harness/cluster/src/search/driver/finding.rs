@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::config::Config;
-use crate::model::message::Secrets;
 use crate::model::outcome::{Failure, Reason};
 use crate::model::schedule::Schedule;
 use crate::model::symptom::Symptom;
 use crate::model::wording::Phrase;
+use harness_wire::Secrets;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Finding {

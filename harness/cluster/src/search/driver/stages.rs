@@ -27,7 +27,6 @@ use super::summary::Search;
 use super::trial::{Deadline, Executor, Fingerprint, Status, Trial, Verdict};
 use crate::model::config::{Config, Detail};
 use crate::model::kinds::Chaos;
-use crate::model::message::Secrets;
 use crate::model::observed::never_met;
 use crate::model::outcome::{Reason, inconclusive};
 use crate::model::place::Place;
@@ -39,6 +38,7 @@ use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::origin::Order;
 use crate::search::shared::trace::Trace;
+use harness_wire::Secrets;
 
 pub(super) struct Task {
     /// If set, only this schedule runs.
@@ -316,6 +316,7 @@ impl Searcher<'_> {
         let statements = baselines.iter().flat_map(|it| &it.trace.statements);
         let is_reached =
             |sql| baselines.iter().any(|it| it.trace.statements.get(sql) == Some(&true));
+        summary.unread = baselines.iter().flat_map(|it| it.trace.unread.clone()).collect();
         summary.unreached =
             statements.map(|(sql, _)| sql).filter(|sql| !is_reached(*sql)).cloned().collect();
 

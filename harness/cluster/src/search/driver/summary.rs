@@ -50,6 +50,8 @@ pub struct Search {
     pub(super) untried: BTreeSet<Allowance>,
     /// The statements that `DatabaseError` cannot fail.
     pub(super) unreached: BTreeSet<String>,
+    /// The connections that cannot be read.
+    pub(super) unread: BTreeSet<String>,
     pub(super) is_out_of_time: bool,
     pub(super) tally: Tally,
     /// The runs that have started from a snapshot.
@@ -154,6 +156,10 @@ impl Search {
         for (target, mut kinds) in kinds {
             kinds.sort();
             lines.push(format!("never had an effect on {target}: {}", kinds.join(", ")));
+        }
+        if !self.unread.is_empty() {
+            let connections = Vec::from_iter(self.unread.iter().map(String::as_str)).join(", ");
+            lines.push(format!("could not read: {connections}"));
         }
         let kind = wording.name(Chaos::DatabaseError);
         let unreached = self.unreached.iter().take(STATEMENTS_SHOWN);

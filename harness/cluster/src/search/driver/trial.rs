@@ -12,7 +12,6 @@ use super::controls::Controls;
 use super::finding::Finding;
 use super::pool::{Obstacle, Pool};
 use crate::model::config::Detail;
-use crate::model::message::Secrets;
 use crate::model::outcome::{Reason, different_notes};
 use crate::model::schedule::Schedule;
 use crate::model::suite::{Guidance, Role, Usual};
@@ -22,6 +21,7 @@ use crate::runner::threads::run_until_failure;
 use crate::search::shared::origin::Order;
 use crate::search::shared::trace::{Allowance, Execution, Trace};
 use crate::state::journal;
+use harness_wire::Secrets;
 
 pub(crate) type Run<'a> = dyn Fn(&Order) -> Trial + Sync + 'a;
 

@@ -6,34 +6,40 @@ use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Message, Operation};
 
 use crate::hosts::units::units;
-use crate::model::message::{Decoded, head, hide_bytes, words};
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Moment};
 use crate::search::shared::counter::Counter;
 use crate::search::shared::points::Content;
-use crate::state::conversations::Transfer;
 use crate::state::directory::directory;
+use crate::state::transfer::{Part, Transfer};
+use harness_wire::{Decoded, head, hide_bytes, words};
 
 /// One call of a victim.
 pub(super) struct Observed<'a> {
     pub call: Call,
     /// Its number among the victim's calls of this kind, from 1.
     pub nth: u32,
+    /// The numbers of the further messages that it has of one stream.
+    pub later: Vec<u32>,
     /// The file of a change or a sync, as a pin names it.
     pub file: Option<String>,
     /// `None` for a name lookup.
     pub transfer: Option<&'a Transfer>,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Series {
     victim: String,
     call: Call,
+    /// Window updates have their own numbers.
+    is_aside: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Calls {
     counts: Counter<Series>,
+    /// The number of the latest message in each stream, by the number of its request.
+    last_messages: BTreeMap<(Series, u32), u32>,
     /// The latest read or write of each victim.
     last_transfers: BTreeMap<String, Moment>,
 }
@@ -42,7 +48,7 @@ impl Calls {
     pub fn count<'a>(&mut self, victim: &str, transfer: Option<&'a Transfer>) -> Observed<'a> {
         let call = transfer.map_or(Call::Lookup, |it| call_of(&it.event));
         let observed = self.count_as(victim, call, transfer);
-        if observed.message().is_some() {
+        if observed.message().is_some() && !matches!(observed.call, Call::Stream(..)) {
             let moment = Moment::Call(observed.nth, observed.call.clone());
             self.last_transfers.insert(victim.to_owned(), moment);
         }
@@ -64,15 +70,39 @@ impl Calls {
         call: Call,
         transfer: Option<&'a Transfer>,
     ) -> Observed<'a> {
-        let series = Series { victim: victim.to_owned(), call: counted_as(&call).clone() };
         let file = transfer.and_then(|it| Some(directory().shorten(it.event.file.as_ref()?)));
-        Observed { nth: self.counts.next(series) + 1, call, file, transfer }
+        let part = transfer.filter(|it| it.is_one_stream).map(|it| &it.parts[0]);
+        let name = part.and_then(Part::pinned_name);
+        let call = name.into_iter().fold(call, |call, name| Call::Stream(Box::new(call), name));
+        let series = Series {
+            victim: victim.to_owned(),
+            call: counted_as(&call).clone(),
+            is_aside: part.is_some_and(|part| part.is_aside),
+        };
+        let mut numbers = match part.filter(|part| !part.is_aside) {
+            Some(part) => self.count_messages(series, part),
+            None => vec![self.counts.next(series) + 1],
+        };
+        Observed { nth: numbers.remove(0), later: numbers, call, file, transfer }
+    }
+
+    /// Returns the numbers of the messages that a write has of one stream.
+    fn count_messages(&mut self, series: Series, part: &Part) -> Vec<u32> {
+        let progress = part.call.as_ref().map_or_default(|call| call.progress);
+        let key = (series.clone(), part.request.as_ref().map_or(0, |request| request.number));
+        let earlier = self.last_messages.get(&key).copied().filter(|_| progress.continues);
+        // A message can have begun before chaos.
+        let new = progress.begun.max(earlier.is_none().into());
+        let new = (0..new).map(|_| self.counts.next(series.clone()) + 1);
+        let numbers = Vec::from_iter(earlier.into_iter().chain(new));
+        self.last_messages.extend(numbers.last().map(|last| (key, *last)));
+        numbers
     }
 }
 
 impl Observed<'_> {
     pub fn event(&self) -> Option<&IoEvent> {
-        self.transfer.map(|transfer| &transfer.event)
+        self.transfer.map(|transfer| &*transfer.event)
     }
 
     pub fn message(&self) -> Option<&Message> {
@@ -103,6 +133,9 @@ impl Observed<'_> {
         let Some(message) = self.message() else {
             return self.file.as_ref().map_or_default(|file| format!(" ({file})"));
         };
+        if let Some(name) = self.transfer.and_then(|it| it.parts.first()?.pinned_name()) {
+            return format!(" (in {name})");
+        }
         let size = message.bytes.len();
         match words(&hide_bytes(head(self.content().map_or(&[], |it| it.head)))).join(" ").as_str()
         {
@@ -119,7 +152,7 @@ pub(super) fn content(Transfer { event, decoded, .. }: &Transfer) -> Option<Cont
     Some(Content { size: bytes.len(), head })
 }
 
-fn peer_name(process: ProcessId) -> String {
+pub(super) fn peer_name(process: ProcessId) -> String {
     units().of(process).map_or(TEST_HOST.to_owned(), |unit| unit.name.clone())
 }
 

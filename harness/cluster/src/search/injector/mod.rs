@@ -46,10 +46,10 @@ use crate::model::kinds::{Action, Chaos};
 use crate::model::schedule::{Moment, Schedule, ordinal};
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::trace::{Start, Trace};
-use crate::state::conversations::Transfer;
 use crate::state::directory::directory;
 use crate::state::observer::observer;
 use crate::state::report::{EntryId, report};
+use crate::state::transfer::Transfer;
 use crate::state::{self, config, world};
 
 /// The delay of [`Moment::DuringPrevious`]. It is shorter than any default fault.
@@ -241,7 +241,15 @@ impl Injector {
             return;
         }
         let senders = self.exposures_of(process);
-        for (name, exposures) in &senders {
+        self.count_call(&senders, transfer);
+        if let Some(write) = transfer.filter(|it| Sent::of(it).is_some()) {
+            write.streams().for_each(|stream| self.count_call(&senders, Some(&stream)));
+        }
+    }
+
+    /// Counts a call for its caller, and a write for its receiver too.
+    fn count_call(&self, senders: &Exposures, transfer: Option<&Transfer>) {
+        for (name, exposures) in senders {
             let observed = self.calls.borrow_mut().count(name, transfer);
             if let Some(aimed) = aimed_at(exposures, transfer) {
                 self.recorder.borrow_mut().record_call(&aimed, &observed, self.now());
@@ -250,7 +258,7 @@ impl Injector {
             self.begin_due(name, exposures, &observed);
         }
         let Some((write, sent)) = transfer.zip(transfer.and_then(Sent::of)) else { return };
-        let senders = aimed_at(&Vec::from_iter(senders.into_values().flatten()), transfer)
+        let senders = aimed_at(&Vec::from_iter(senders.values().flatten().cloned()), transfer)
             .unwrap_or_default();
         for (name, exposures) in &self.exposures_of(sent.processes[1]) {
             let observed = self.calls.borrow_mut().count_incoming(name, write);

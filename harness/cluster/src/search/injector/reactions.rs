@@ -9,9 +9,9 @@ use harness_sim::io_events::Operation;
 
 use super::calls::content;
 use crate::hosts::user_code::user_code;
-use crate::model::message::stable_words;
-use crate::state::conversations::Transfer;
+use crate::state::transfer::Transfer;
 use crate::state::world;
+use harness_wire::stable_words;
 
 /// Messages with ever new words would otherwise fill the trace.
 const TIMES_MAX: usize = 200;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use harness_sim::ProcessId;
 
-use super::calls::Observed;
+use super::calls::{Observed, peer_name};
 use super::spots::Spots;
 use super::windows::{Exposure, WindowId};
 use crate::faults::datagrams;
@@ -14,14 +14,16 @@ use crate::faults::operations::operations;
 use crate::faults::victim::{Request, Victim};
 use crate::hosts::machines::machines;
 use crate::hosts::units::units;
+use crate::hosts::user_code::user_code;
 use crate::model::kinds::Action;
-use crate::model::message::Execution;
 use crate::model::naming::TEST_HOST;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::search::shared::durations::Durations;
 use crate::search::shared::points::{MessageRanker, Point, Rank, Ranker, Spot};
 use crate::search::shared::trace::{Counts, Trace};
+use crate::state::transfer::Transfer;
 use crate::state::{config, world};
+use harness_wire::Execution;
 
 /// A fault this close to the end of chaos comes after the test's work.
 const LAST_MOMENT: Duration = Duration::from_millis(2);
@@ -32,7 +34,6 @@ const RECOVERY_POINTS_MAX: usize = 100;
 const SPOTS_MAX: usize = 1000;
 /// When a program does something new, this many calls before it count as new too.
 const CAUSING_CALLS: usize = 3;
-const HIDDEN_STATEMENTS: &str = "those on a connection with TLS or with unknown messages";
 
 #[derive(Default)]
 pub(super) struct Recorder {
@@ -48,6 +49,8 @@ pub(super) struct Recorder {
     counts: Counts,
     /// See [`Trace::statements`].
     statements: BTreeMap<String, bool>,
+    /// See [`Trace::unread`].
+    unread: BTreeSet<String>,
 }
 
 struct Usage {
@@ -77,7 +80,11 @@ impl Recorder {
     }
 
     pub fn record_call(&mut self, exposures: &[Exposure], observed: &Observed<'_>, at: Duration) {
-        let Some(ranker) = &mut self.ranker else { return };
+        if self.is_recording() {
+            observed.transfer.into_iter().for_each(|transfer| self.note_opacity(transfer));
+        }
+        let is_one_stream = matches!(observed.call, Call::Stream(..));
+        let Some(ranker) = self.ranker.as_mut().filter(|_| !is_one_stream) else { return };
         let Observed { ref call, nth, .. } = *observed;
         let (event, message) = (observed.event(), observed.message());
         let mut actions = allowed_actions(exposures);
@@ -124,6 +131,17 @@ impl Recorder {
         }
     }
 
+    /// Notes a connection of the user's code that cannot be read.
+    fn note_opacity(&mut self, Transfer { event, opacity, .. }: &Transfer) {
+        let Some((message, opacity)) = event.message.as_ref().zip(*opacity) else { return };
+        let mut ends = [event.process, message.peer];
+        if self.is_baseline && ends.iter().any(|process| user_code().includes(*process)) {
+            ends.rotate_left(usize::from(!message.is_client));
+            let [client, server] = ends.map(peer_name);
+            self.unread.insert(format!("{client} -> {server} ({})", opacity.describe()));
+        }
+    }
+
     /// Records a message to or from a victim. What `senders` allow has been recorded for them.
     pub fn record_message(
         &mut self,
@@ -141,9 +159,6 @@ impl Recorder {
                 observed.decoded().iter().flat_map(|it| &it.executions)
             {
                 *self.statements.entry(sql.clone()).or_default() |= is_reached;
-            }
-            if observed.transfer.is_some_and(|it| it.hides_sql) {
-                self.statements.insert(HIDDEN_STATEMENTS.to_owned(), false);
             }
         }
         actions
@@ -249,9 +264,10 @@ impl Recorder {
             mut counts,
             is_baseline,
             statements,
+            unread,
             ..
         } = self;
-        trace.statements = statements;
+        (trace.statements, trace.unread) = (statements, unread);
         let reaches =
             BTreeMap::from_iter(victims.iter().map(|(name, usage)| (name, Reach::of(usage))));
         for point in &mut points {

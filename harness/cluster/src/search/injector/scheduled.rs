@@ -7,7 +7,7 @@ use super::calls::Observed;
 use super::windows::WindowId;
 use crate::faults::active::Undo;
 use crate::model::kinds::Action;
-use crate::model::schedule::{Fault, Moment};
+use crate::model::schedule::{Call, Fault, Moment};
 use crate::search::shared::pins::{Anchor, Heard, Words};
 use crate::search::shared::trace::Start;
 use crate::state::report::{EntryId, report};
@@ -61,7 +61,10 @@ impl Scheduled {
         if !observed.counts_as(wanted) || self.has_started() {
             return false;
         }
-        let Some(message) = observed.message() else {
+        if let Call::Stream(..) = wanted {
+            return observed.nth == *nth || observed.later.contains(nth);
+        }
+        let Some((message, transfer)) = observed.message().zip(observed.transfer) else {
             let (mut files, file) = (self.files.borrow_mut(), observed.file.as_deref());
             let is_named = |pattern| file.is_some_and(|file| matches_pattern(pattern, file));
             let is_counted =
@@ -72,7 +75,7 @@ impl Scheduled {
             return is_counted && files.len() == *nth as usize && observed.is(wanted);
         };
         let mut messages = self.messages.borrow_mut();
-        let heard = Heard::new(&message.bytes, observed.decoded());
+        let heard = Heard::new(&message.bytes, transfer);
         let Fault { words, words_are_in, .. } = &self.fault;
         let is_counted = messages.len() < *nth as usize
             && words.iter().all(|word| heard.has(*words_are_in, word));

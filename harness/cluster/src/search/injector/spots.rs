@@ -4,14 +4,15 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_sim::ProcessId;
-use harness_sim::io_events::{Edit, Operation};
+use harness_sim::io_events::{Edit, IoEvent, Operation};
 
 use crate::hosts::places::place_of;
 use crate::hosts::units::units;
-use crate::model::message::Effect;
 use crate::model::place::{Place, PlaceKind};
 use crate::search::shared::points::{Point, Spot, Step, hash};
-use crate::state::conversations::{Transfer, conversations};
+use crate::state::conversations::conversations;
+use crate::state::transfer::{Part, Transfer};
+use harness_wire::Effect;
 
 #[derive(Default)]
 pub(super) struct Spots {
@@ -30,18 +31,18 @@ impl Spots {
     /// Returns the spots of a call: its own, and that of a change right before it.
     pub fn of_call(&mut self, transfer: &Transfer) -> Vec<Spot> {
         let mut spots = Vec::from_iter(self.changes.remove(&transfer.event.process));
-        spots.extend(if transfer.event.file.is_some() {
-            self.of_file(transfer)
-        } else {
-            self.of_message(transfer)
-        });
+        spots.extend(self.of_file(&transfer.event));
+        spots.extend(transfer.parts.iter().filter_map(|part| self.of_part(&transfer.event, part)));
         spots.retain(|spot| self.is_first(spot));
         spots
     }
 
     /// The same for the point of the faults that hold or replace a message.
     pub fn of_write(&mut self, transfer: &Transfer) -> Vec<Spot> {
-        Vec::from_iter(self.of_message(transfer).filter(|spot| self.is_first(spot)))
+        let parts = transfer.parts.iter();
+        let mut spots = Vec::from_iter(parts.filter_map(|it| self.of_part(&transfer.event, it)));
+        spots.retain(|spot| self.is_first(spot));
+        spots
     }
 
     fn is_first(&mut self, Spot { place, step, context, number, .. }: &Spot) -> bool {
@@ -51,8 +52,8 @@ impl Spots {
         }
     }
 
-    fn of_message(&mut self, transfer: &Transfer) -> Option<Spot> {
-        let (request, event) = (transfer.request.as_ref()?, &transfer.event);
+    fn of_part(&mut self, event: &IoEvent, part: &Part) -> Option<Spot> {
+        let request = part.request.as_ref().filter(|_| !part.is_aside)?;
         let step = match (event.operation, event.message.as_ref()?.is_client) {
             (Operation::Write, true) => Step::Sent,
             (Operation::Read, false) => Step::Received,
@@ -61,7 +62,7 @@ impl Spots {
         };
         self.unfinished.extend(request.earlier_commit);
         Some(Spot {
-            place: place_of(transfer)?,
+            place: place_of(event, Some(request))?,
             step,
             effect: request.subject.effect,
             number: request.number,
@@ -71,8 +72,8 @@ impl Spots {
         })
     }
 
-    fn of_file(&mut self, transfer: &Transfer) -> Option<Spot> {
-        let (place, event) = (place_of(transfer)?, &transfer.event);
+    fn of_file(&mut self, event: &IoEvent) -> Option<Spot> {
+        let place = place_of(event, None)?;
         self.file_calls += 1;
         let context = self.contexts.insert(event.process, hash((&place, event.operation)));
         let spot = |step, begins_gap| Spot {
@@ -128,8 +129,9 @@ pub(super) struct Behaviour {
 }
 
 impl Behaviour {
-    pub fn observe(&mut self, Transfer { event, decoded, request, .. }: &Transfer) {
-        let Some((message, request)) = event.message.as_ref().zip(request.as_ref()) else { return };
+    pub fn observe(&mut self, Transfer { event, decoded, parts, .. }: &Transfer) {
+        let request = parts.first().and_then(|part| part.request.as_ref());
+        let Some((message, request)) = event.message.as_ref().zip(request) else { return };
         if event.operation == Operation::Write {
             let text = decoded.as_ref().map_or(&message.bytes[..], |it| it.topic.as_bytes());
             let reply = Vec::from_iter(text.iter().take(16).filter(|it| it.is_ascii_alphabetic()));

@@ -13,13 +13,13 @@ use super::{FaultIndex, Injector, after, injector};
 use crate::faults::active::faults;
 use crate::faults::victim::Injection;
 use crate::model::kinds::Action;
-use crate::model::message::show;
 use crate::model::schedule::{Call, Ending, Moment};
 use crate::search::shared::counter::Counter;
 use crate::search::shared::stalls::{Rivals, Stalls, Visited, rank};
 use crate::servers::programs::recipe::is_recipe;
 use crate::state::report::report;
 use crate::state::{self, config};
+use harness_wire::show;
 
 /// A visit costs as much as three system calls, so a busy point is watched only this often, in own and in other code.
 const VISITS_MAX: [u32; 2] = [64, 16];

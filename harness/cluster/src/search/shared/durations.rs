@@ -85,7 +85,7 @@ impl Durations {
         for &action in &point.actions {
             let mut durations = match action {
                 _ if is_instant(point, action) => vec![Duration::ZERO],
-                Action::Hold => {
+                Action::Hold | Action::HoldStream | Action::HoldWindows => {
                     vec![self.overtaking(trace.end.saturating_sub(point.at)), self.long]
                 }
                 // After its shutdown, a program is as absent as after a kill.

@@ -6,9 +6,10 @@
 use harness_env::pattern::matches_pattern;
 use serde::{Deserialize, Serialize};
 
-use crate::model::message::{Decoded, contains, head, hide_bytes, stable_words};
-use crate::model::schedule::{Fault, Moment, WordsIn, fits_file_name};
+use crate::model::schedule::{Fault, Moment, WordsIn, fits_name};
 use crate::state::secrets;
+use crate::state::transfer::{Part, Transfer};
+use harness_wire::{Effect, contains, head, hide_bytes, stable_words};
 
 /// What tells the call at which a fault has started from the earlier ones of its kind.
 #[derive(Clone, Serialize, Deserialize)]
@@ -49,7 +50,7 @@ fn common_pattern(name: &str, other: &str) -> String {
         let separator = part.trim_start_matches(char::is_alphanumeric);
         let word = &part[..part.len() - separator.len()];
         pattern += if is_comparable && *part != other[index] { "*" } else { word };
-        pattern += if separator.chars().all(fits_file_name) { separator } else { "*" };
+        pattern += if separator.chars().all(fits_name) { separator } else { "*" };
     }
     pattern
 }
@@ -59,15 +60,38 @@ pub(crate) struct Heard {
     head: Vec<u8>,
     topic: Option<String>,
     executes: bool,
+    /// The names of the calls of which it completes a message. One that writes comes first.
+    calls: Vec<String>,
 }
 
 impl Heard {
-    pub fn new(bytes: &[u8], decoded: Option<&Decoded>) -> Self {
+    pub fn new(bytes: &[u8], Transfer { decoded, parts, .. }: &Transfer) -> Self {
+        let (decoded, mut parts) = (decoded.as_deref(), Vec::from_iter(parts));
+        parts.sort_by_key(|part| {
+            part.call.as_ref().is_some_and(|it| it.subject.effect == Effect::None)
+        });
+        // Whether a head has a write of its own depends on the state of its connection.
+        parts.retain(|part| part.call.as_ref().is_some_and(|call| call.progress.completes));
         Heard {
+            calls: parts.into_iter().filter_map(Part::pinned_name).collect(),
             head: head(bytes).to_vec(),
             topic: decoded.map(|decoded| decoded.topic.clone()),
             executes: decoded.is_some_and(|decoded| decoded.executes),
         }
+    }
+
+    /// Returns what a pin should say about it.
+    fn words(&self) -> (WordsIn, Vec<String>) {
+        if let Some(name) = self.calls.first() {
+            return (WordsIn::Call, vec![name.clone()]);
+        }
+        let place = if self.executes { WordsIn::Sql } else { WordsIn::Bytes };
+        let text = self.topic.as_ref().map_or(&self.head[..], String::as_bytes);
+        let mut words = stable_words(&hide_bytes(text));
+        let shown = secrets().borrow().mask(&String::from_utf8_lossy(text));
+        // A topic can also have words of ours.
+        words.retain(|word| shown.contains(word) && self.has(place, word));
+        (place, words)
     }
 
     pub fn has(&self, place: WordsIn, word: &str) -> bool {
@@ -75,6 +99,7 @@ impl Heard {
             (WordsIn::Bytes, _) => contains(&self.head, word),
             (WordsIn::Sql, Some(sql)) if self.executes => contains(sql.as_bytes(), word),
             (WordsIn::Sql, _) => false,
+            (WordsIn::Call, _) => self.calls.iter().any(|name| name == word),
         }
     }
 }
@@ -90,13 +115,7 @@ pub(crate) struct Words {
 
 impl Words {
     pub fn new(message: &Heard, earlier: &[Heard]) -> Self {
-        let place = if message.executes { WordsIn::Sql } else { WordsIn::Bytes };
-        let text = message.topic.as_ref().map_or(&message.head[..], String::as_bytes);
-        let mut words = stable_words(&hide_bytes(text));
-        let shown = secrets().borrow().mask(&String::from_utf8_lossy(text));
-        words.retain(|word| shown.contains(word));
-        // A topic can also have words of ours.
-        words.retain(|word| message.has(place, word));
+        let (place, words) = message.words();
         let mask = |message: &Heard| {
             let bits = words.iter().enumerate().filter(|(_, word)| message.has(place, word));
             bits.map(|(index, _)| 1 << index).sum()

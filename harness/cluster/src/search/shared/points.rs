@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use super::counter::{Counter, log};
 use crate::model::kinds::Action;
-use crate::model::message::{Decoded, Effect, stable_words, words};
 use crate::model::place::Place;
 use crate::model::schedule::{Call, Damage, Moment};
 use crate::state::conversations::{Flow, reversed};
+use harness_wire::{Decoded, Effect, Weight, stable_words, words};
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Point {
@@ -172,11 +172,12 @@ impl MessageRanker {
             (None, words) if words.is_empty() => hash(content.size),
             (_, words) => hash(words),
         };
-        let is_setup = decoded.is_some_and(|decoded| decoded.is_setup);
+        let weight = decoded.map_or_default(|decoded| decoded.weight);
+        let is_setup = weight != Weight::Work;
         // Replies such as `SELECT 1` differ in what they answer.
         let (request, follows_setup) =
             self.requests.get(&reversed(message.flow)).copied().unwrap_or_default();
-        if message.is_client {
+        if message.is_client && weight <= Weight::Setup {
             self.requests.insert(message.flow, (own, is_setup));
         }
         let class = hash((series, own, request));

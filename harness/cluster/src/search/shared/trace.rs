@@ -68,6 +68,8 @@ pub(crate) struct Trace {
     pub(crate) counts: Counts,
     /// The SQL that a baseline has sent where `DatabaseError` is allowed, and whether that could ever fail it.
     pub(crate) statements: BTreeMap<String, bool>,
+    /// The connections of a baseline's victims that cannot be read, such as `api -> db (TLS)`.
+    pub(crate) unread: BTreeSet<String>,
     /// Why a later copy of the same snapshot could see something that this run has left.
     pub(crate) leak: Option<String>,
     pub(crate) observed: Observed,

@@ -1,6 +1,7 @@
 //! The examples of docs/library and the README.
 
 mod cluster;
+mod health;
 mod rollout;
 mod shop;
 
@@ -11,7 +12,7 @@ fn rust_blocks(page: &str) -> Vec<&str> {
 #[test]
 fn tutorial_shows_these_tests() {
     let payments = include_str!("../../../../../tests/etcd-client/payments.rs");
-    let files = [include_str!("cluster.rs"), payments];
+    let files = [include_str!("cluster.rs"), payments, include_str!("health.rs")];
     assert_eq!(rust_blocks(include_str!("../../../../../docs/library/tutorial.md")), files);
 }
 

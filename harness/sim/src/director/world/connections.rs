@@ -2,8 +2,8 @@
 //! [`Message::flow`](crate::io_events::Message::flow).
 
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 use turmoil_net::NetstatState::Established;
@@ -39,16 +39,33 @@ impl World {
         wake_driver();
     }
 
-    /// Lets the receiver of a flow read `bytes` in place of a part of the stream. Returns whether it has the connection,
-    /// and has yet to get that part.
-    pub fn replace(&self, [sender, receiver]: Flow, part: Range<u64>, bytes: Vec<u8>) -> bool {
-        let Some((_, slot)) = open_side([receiver, sender]) else { return false };
+    /// Lets the receiver of a flow read other bytes in place of a part of the stream. Returns whether it has yet to get
+    /// that part. An insertion takes no link: it arrives as soon as all bytes before it have.
+    pub fn replace(&self, [sender, receiver]: Flow, replacement: Replacement) -> bool {
+        let Some((_, slot)) = open_side([receiver, sender]) else {
+            // A client can write before its server has accepted the connection.
+            let Some(side) = open_side([sender, receiver]).map(|(ends, _)| ends.reversed()) else {
+                return false;
+            };
+            return with_run(|state| {
+                let is_early = !state.sockets.is_closed(side);
+                state.sockets.early.extend(is_early.then_some((side, replacement)));
+                is_early
+            });
+        };
         let is_replaced = slot.with_connection(|it| {
-            let is_possible = it.replacement.is_none() && it.received <= part.start;
-            if is_possible {
-                it.replacement = Some(Box::new(Replacement { part, bytes }));
+            let first_free = it.replacements.back().map_or(it.received, |last| last.part.end);
+            if replacement.part.start < first_free {
+                return false;
             }
-            is_possible
+            it.replacements.push_back(replacement);
+            let before = it.unread.len();
+            it.receive(&[]);
+            if it.unread.len() > before || it.is_cut {
+                slot.is_read_pending.store(false, Relaxed);
+                it.reader.iter().for_each(std::task::Waker::wake_by_ref);
+            }
+            true
         });
         is_replaced == Some(true)
     }

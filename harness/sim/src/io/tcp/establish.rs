@@ -21,7 +21,12 @@ impl Slot {
         let (local, peer) = addresses.expect("a connected socket has both addresses");
         let ends = Ends::on(machine, local, peer);
         let is_local = with_state(|state| state.is_local(ends)) == Some(true);
-        let slot = Slot::new(Socket::Connected(Connection::new(ends, is_local, stream)));
+        let mut connection = Connection::new(ends, is_local, stream);
+        with_state(|state| {
+            let own = state.sockets.early.extract_if(.., |(side, _)| *side == ends);
+            connection.replacements.extend(own.map(|(_, replacement)| replacement));
+        });
+        let slot = Slot::new(Socket::Connected(connection));
         with_state(|state| state.sockets.sides.insert(ends, Side::Open(Arc::downgrade(&slot))));
         (ends, slot)
     }

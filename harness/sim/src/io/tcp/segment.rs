@@ -25,6 +25,7 @@ pub(crate) fn record_sent(state: &mut State, now: Instant, packet: &Packet) {
         } else {
             // An earlier connection may have had the same addresses.
             state.sockets.sides.remove(&ends);
+            state.sockets.early.retain(|(side, _)| *side != ends.reversed());
         }
     }
 }

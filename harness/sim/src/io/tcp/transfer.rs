@@ -82,13 +82,10 @@ impl Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.replacement.is_some()
-            && self.poll_replace(cx).is_pending()
-            && self.unread.is_empty()
-        {
-            return Poll::Pending;
+        if !self.replacements.is_empty() {
+            ready!(self.poll_replace(cx));
         }
-        if !self.unread.is_empty() {
+        if !self.unread.is_empty() || self.is_cut {
             let n = self.unread.len().min(buf.remaining());
             buf.put_slice(&self.unread[..n]);
             self.unread.advance(n);
@@ -118,29 +115,25 @@ impl Connection {
         read.map_err(|error| self.report_once(error))
     }
 
-    /// Reads up to the end of the replaced part, and puts the replacement in its place.
+    /// Reads from the kernel until the program has something to read, or no replacement is left.
     #[cold]
     fn poll_replace(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        while let (Some(replacement), Some(stream)) = (&self.replacement, &mut self.stream) {
-            let mut read = vec![0; READ_CHUNK.min((replacement.part.end - self.received) as usize)];
+        while self.unread.is_empty()
+            && !self.is_cut
+            && !self.replacements.is_empty()
+            && let Some(stream) = &mut self.stream
+        {
+            let mut read = vec![0; READ_CHUNK];
             let mut read = ReadBuf::new(&mut read);
             // The caller's read gets the same error.
             _ = ready!(Pin::new(stream.get()).poll_read(cx, &mut read));
-            let read = read.filled();
-            if read.len() >= READ_CHUNK / 2 {
-                wake_driver();
+            match read.filled().len() {
+                0 => self.replacements.clear(),
+                count if count >= READ_CHUNK / 2 => wake_driver(),
+                _ => {}
             }
-            let kept =
-                read.len().min(replacement.part.start.saturating_sub(self.received) as usize);
-            self.received += read.len() as u64;
-            let is_done = self.received == replacement.part.end;
-            let added = if is_done { &replacement.bytes[..] } else { &[] };
-            self.unread = [&self.unread[..], &read[..kept], added].concat().into();
-            if is_done || read.is_empty() {
-                break;
-            }
+            self.receive(read.filled());
         }
-        self.replacement = None;
         Poll::Ready(())
     }
 

@@ -1,6 +1,7 @@
 //! One side of a connection, and what remains of it after its end.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -37,13 +38,20 @@ pub(crate) struct Connection {
     pub timers: Timers,
     /// The number of bytes that it has read from the kernel.
     pub received: u64,
-    pub replacement: Option<Box<Replacement>>,
+    /// In the order of their parts.
+    pub replacements: VecDeque<Replacement>,
+    /// Whether a replacement has ended the data.
+    pub is_cut: bool,
 }
 
-/// See [`World::replace`](crate::World::replace).
-pub(crate) struct Replacement {
+/// What a receiver reads in place of a part of its stream. See [`World::replace`](crate::World::replace).
+pub struct Replacement {
+    /// Positions among all bytes that the sender has written. It is empty for an insertion.
     pub part: std::ops::Range<u64>,
+    /// What takes their place.
     pub bytes: Vec<u8>,
+    /// Whether the receiver then reads the end of the data.
+    pub is_last: bool,
 }
 
 /// A connection's timer settings.
@@ -81,7 +89,8 @@ impl Connection {
             written_at: None,
             timers: Timers::default(),
             received: 0,
-            replacement: None,
+            replacements: VecDeque::new(),
+            is_cut: false,
         }
     }
 
@@ -113,12 +122,36 @@ impl Connection {
         }
     }
 
+    /// Adds bytes from the kernel to `unread`, with the replacements that are due.
+    pub fn receive(&mut self, mut arrived: &[u8]) {
+        let mut unread = self.unread.to_vec();
+        let mut take_until = |end: u64| {
+            let count = end.saturating_sub(self.received).min(arrived.len() as u64);
+            self.received += count;
+            (arrived.split_off(..count as usize).expect("it has that many"), self.received == end)
+        };
+        while !self.is_cut {
+            let Some(next) = self.replacements.front() else {
+                unread.extend(take_until(u64::MAX).0);
+                break;
+            };
+            unread.extend(take_until(next.part.start).0);
+            let (_dropped, is_due) = take_until(next.part.end);
+            if !is_due {
+                break;
+            }
+            unread.extend(&next.bytes);
+            self.is_cut = next.is_last;
+            self.replacements.pop_front();
+        }
+        self.unread = unread.into();
+    }
+
     /// Ends the connection and keeps the data that has arrived. Returns the socket of the kernel.
     pub fn end(&mut self, ending: Ending) -> Option<OnHost<TcpStream>> {
         self.ending = SCRATCH.with_borrow_mut(|scratch| match self.peek(scratch) {
-            Ok(_) if self.replacement.take().is_some() => ending,
             Ok(bytes) => {
-                self.unread = [&self.unread[..], &scratch[..bytes]].concat().into();
+                self.receive(&scratch[..bytes]);
                 ending
             }
             Err(error) => Ending { error: Some(error.kind()), ..Ending::default() },

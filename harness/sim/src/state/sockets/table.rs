@@ -7,6 +7,7 @@ use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 use turmoil_net::shim::tokio::net::TcpStream;
 
+use super::connection::Replacement;
 use super::slot::{Attempt, Slot};
 use crate::fabric::ends::Ends;
 use crate::fabric::kernels::OnHost;
@@ -19,6 +20,8 @@ pub(crate) struct SocketTable {
     pub listeners: FxHashMap<(IpAddr, SocketAddr), Weak<Slot>>,
     /// The closes that wait until the kernels have sent their packets.
     pub closes: Vec<Close>,
+    /// The replacements for the sides that have no entry yet.
+    pub early: Vec<(Ends, Replacement)>,
     pub is_expiry_scheduled: bool,
 }
 

@@ -141,7 +141,7 @@ pub struct Settings {
     /// Run this many copies of the suite at once, so that their requests race. They must not share fixtures
     #[arg(long, value_name = "N", help_heading = SUITE)]
     pub clients: Option<usize>,
-    /// Further requests that are safe to repeat, such as `POST /search/*` or `PATCH`
+    /// Further requests that are safe to repeat, such as `POST /search/*`, `PATCH` or, for gRPC, `bank.Ledger/Get*`
     #[arg(long, value_name = "PATTERN", help_heading = SUITE)]
     #[serde(deserialize_with = "list")]
     pub repeat: Vec<String>,
@@ -169,7 +169,7 @@ pub struct Settings {
     /// End the search after this much real time, except to confirm a finding
     #[arg(long, value_name = "DURATION", value_parser = Time::parse, help_heading = SEARCH)]
     pub max_time: Option<Time>,
-    /// Inject only these kinds of faults, such as `kill,lost-reply` [default: all except failover, new-address and http-error]
+    /// Inject only these kinds of faults, such as `kill,lost-reply` [default: all except failover, new-address, http-error and stream-reset]
     #[arg(long, value_name = "A,B,..", value_delimiter = ',', help_heading = SEARCH)]
     #[serde(deserialize_with = "list")]
     pub faults: Vec<String>,

@@ -96,7 +96,13 @@ impl Results {
         };
         let mut text =
             self.interrupted.map_or_default(|signal| format!("interrupted by {signal}: "));
-        text += &format!("{found} in {}", counted(self.runs, "run"));
+        text += &match self.findings.first() {
+            // Such a run is not one of the search.
+            Some(first) if self.runs == 0 && first.meaning == Meaning::Pinned => {
+                format!("{found} with a given schedule")
+            }
+            _ => format!("{found} in {}", counted(self.runs, "run")),
+        };
         text.extend(
             (!self.pins.is_empty())
                 .then(|| format!("; {} passed", counted(self.pins.len(), "pin"))),

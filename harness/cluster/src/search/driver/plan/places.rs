@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::candidate::{Candidate, Passed, Planned};
 use crate::model::kinds::Action::{self, *};
-use crate::model::message::Effect;
 use crate::model::place::{Place, PlaceKind};
 use crate::model::schedule::{Damage, Schedule};
 use crate::search::driver::part::Part;
 use crate::search::shared::counter::{Counter, log};
 use crate::search::shared::durations::{Choice, Durations};
 use crate::search::shared::points::{Point, Spot, Step, hash};
+use harness_wire::Effect;
 
 /// Faults up to this cost come before any place gets a second variant.
 const FIRST_COST_MAX: u32 = 3;
@@ -62,13 +62,18 @@ const STOP: &[Action] = &[Kill, PowerOff, Terminate];
 
 /// The faults of each step, with their costs and their [preference](Wish::preference). Of each list of actions, the
 /// first one that is allowed counts.
-static WISHES: [(Step, Angle, Costs, u8, &[Action]); 26] = [
+static WISHES: [(Step, Angle, Costs, u8, &[Action]); 32] = [
     // The server commits, and its client never learns that.
     (Step::Sent, Angle::Crash, by_effect(1, 3, 3), 1, STOP),
     // A retry after a commit is the most common way to do something twice.
     (Step::Sent, Angle::LostReply, by_effect(0, 3, 3), 0, &[LoseReply]),
     // A rival can overtake any write.
     (Step::Sent, Angle::Hold, by_effect(1, 1, 3), 0, &[Hold]),
+    // A rival often shares the connection.
+    (Step::Sent, Angle::Hold, by_effect(1, 1, 3), 1, &[HoldStream]),
+    // A client has to move its next calls to a new connection, and has to repeat an excluded call.
+    (Step::Sent, Angle::Other(GoAway, None), by_effect(3, 3, 4), 0, &[GoAway]),
+    (Step::Sent, Angle::Other(Exclude, None), by_effect(3, 3, 4), 0, &[Exclude]),
     // Code ignores a failed write more often than a failed read, because it needs the read's result.
     (Step::Sent, Angle::Refusal, by_effect(1, 2, 4), 1, &[Cancel, RefuseRequest]),
     // A graceful stop mostly finishes its requests.
@@ -81,6 +86,11 @@ static WISHES: [(Step, Angle, Costs, u8, &[Action]); 26] = [
     (Step::Answered, Angle::PowerLoss(None), only_commits(1), 0, &[PowerOff, Kill]),
     (Step::Answered, Angle::Other(FailOver, None), only_commits(1), 0, &[FailOver]),
     (Step::Answered, Angle::Other(Move, None), only_commits(1), 0, &[Move]),
+    // Many clients repeat a call after these errors, but not after a lost reply.
+    (Step::Answered, Angle::Other(ReplaceResponse, None), only_commits(1), 0, &[ReplaceResponse]),
+    (Step::Answered, Angle::Other(ResetStream, None), by_effect(1, 3, 3), 0, &[ResetStream]),
+    // A client that resumes a stream has to know what it has got.
+    (Step::Answered, Angle::Other(CutStream, None), always(2), 0, &[CutStream]),
     // After other requests, a crash shows only how the client reconnects.
     (Step::Answered, Angle::Crash, [None, Some(3), Some(3)], 0, STOP),
     // Few programs check each write.

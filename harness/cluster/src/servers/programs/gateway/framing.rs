@@ -19,7 +19,7 @@ pub(super) struct Head {
     pub path: String,
     /// That of a response. It is 0 if the head is malformed.
     pub status: u16,
-    is_http_10: bool,
+    pub is_http_10: bool,
     /// With names in lower case. The trailers come last.
     pub fields: Vec<(String, String)>,
 }
@@ -87,6 +87,11 @@ impl Head {
 }
 
 impl Message {
+    /// Returns one of HTTP/2, whose caller adds the content.
+    pub fn with_head(head: Head) -> Self {
+        Message { head, missing: Missing::Bytes(0), ..Message::default() }
+    }
+
     /// Takes the head of a request from `input`. Returns `None` if that needs more bytes.
     pub fn request(input: &mut BytesMut) -> Option<Self> {
         let mut room = room_for_fields(input);

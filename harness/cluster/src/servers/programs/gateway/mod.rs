@@ -6,18 +6,21 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `http` | repeats requests |
-//! | `transfer`, `framing`, `refusals` | the bytes of an exchange, the ends of its messages, and its errors |
+//! | `repeat`, `refusals` | repeats requests, and finds the errors in responses |
+//! | `http`, `transfer`, `framing` | HTTP/1: a connection, the bytes of an exchange, and the ends of its messages |
+//! | `http2` | HTTP/2 and gRPC |
 //! | `relay` | passes on other protocols |
 //! | `pace` | the suite's clock |
 //! | `log` | what the suite has experienced |
 
 mod framing;
 mod http;
+mod http2;
 mod log;
 pub(super) mod pace;
 mod refusals;
 mod relay;
+mod repeat;
 mod transfer;
 
 use std::cell::Cell;
@@ -28,6 +31,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use harness_wire::{Decoder, Sender};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -256,14 +260,23 @@ impl Gateway {
         }
         let began = world().now();
         let server = self.connect(&to).await?;
-        let (mut first, mut greeting) = (vec![0; PEEKED_BYTES], [0]);
+        let (mut first, mut greeting) = (vec![0; PEEKED_BYTES], vec![0; PEEKED_BYTES]);
         let waited = world().now() - began;
-        let is_http = tokio::select! {
-            biased;
-            count = client.peek(&mut first) => framing::is_request(&first[..count?]),
-            _ = server.peek(&mut greeting) => false,
+        let has_other_protocol = async {
+            // A server of HTTP/2 does not wait for its client either.
+            let count = server.peek(&mut greeting).await.unwrap_or_default();
+            if Decoder::begins_streams(Sender::Server, &greeting[..count]) {
+                std::future::pending().await
+            }
         };
-        if is_http {
+        let count = tokio::select! {
+            biased;
+            count = client.peek(&mut first) => count?,
+            () = has_other_protocol => 0,
+        };
+        if Decoder::begins_streams(Sender::Client, &first[..count]) {
+            http2::serve(&self, (client, server), &to, waited).await.map_err(io::Error::other)?;
+        } else if framing::is_request(&first[..count]) {
             http::serve(&self, (client, server), &to, waited).await?;
         } else {
             relay::relay(&self, client, server, &to).await;

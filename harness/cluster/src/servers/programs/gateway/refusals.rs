@@ -7,7 +7,7 @@ use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use serde_json::Value;
 
 use super::framing::{CONTENT_MAX, Message, field};
-use crate::model::message::{head, without_ids};
+use harness_wire::{head, without_ids};
 
 /// The codes of gRPC from `CANCELLED` to `DATA_LOSS` that match these statuses of HTTP. `NOT_FOUND` is an answer.
 const GRPC_ERRORS: [&str; 8] = ["1", "2", "4", "8", "10", "13", "14", "15"];

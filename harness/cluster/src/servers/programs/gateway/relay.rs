@@ -1,4 +1,4 @@
-//! Passes on a connection that is not HTTP/1, and notes whatever can be an error.
+//! Passes on a connection that is not HTTP, and notes whatever can be an error.
 
 use std::cell::RefCell;
 use std::future::pending;
@@ -10,9 +10,9 @@ use tokio::time::sleep;
 
 use super::log::Connection;
 use super::{Destination, Gateway};
-use crate::model::message::{Decoder, Effect, Sender, Subject, Turn, without_ids};
 use crate::model::suite::{Protocol, Refusal};
 use crate::state::world;
+use harness_wire::{Decoder, Effect, Sender, Subject, Turn, without_ids};
 
 const BUFFER_BYTES: usize = 16 << 10;
 /// A client that closes sooner after its last message has only said goodbye.
@@ -33,10 +33,11 @@ pub(super) async fn relay(
     let requests = async {
         let mut buffer = vec![0; BUFFER_BYTES];
         while let Ok(count @ 1..) = from_client.read(&mut buffer).await {
-            let decoded = decoder.borrow_mut().decode(Sender::Client, &buffer[..count]);
-            let is_store = decoder.borrow().is_for_database();
+            let event = decoder.borrow_mut().feed(Sender::Client, &buffer[..count]).events.pop();
+            let is_store = decoder.borrow().is_for_store();
             gateway.log.speaks(if is_store { Protocol::Store } else { Protocol::Other });
-            match is_store.then(|| decoder.borrow().turn(decoded.as_ref(), &buffer[..count])) {
+            let guess = || Turn::Request(Subject::guess(&buffer[..count]));
+            match is_store.then(|| event.map_or_else(guess, |event| event.turn)) {
                 Some(Turn::Request(Subject { name, effect, .. })) => {
                     if effect != Effect::None {
                         entry.update(|it| it.write = Some(name.clone()));
@@ -44,7 +45,7 @@ pub(super) async fn relay(
                     request.replace(name);
                 }
                 Some(Turn::Setup | Turn::Commit) => request.borrow_mut().clear(),
-                Some(Turn::Rest) | None => {}
+                _ => {}
             }
             asked.send_replace(true);
             _ = to_server.write_all(&buffer[..count]).await;
@@ -58,10 +59,11 @@ pub(super) async fn relay(
     let replies = async {
         let mut buffer = vec![0; BUFFER_BYTES];
         while let Ok(count @ 1..) = from_server.read(&mut buffer).await {
-            let refusals = decoder.borrow_mut().errors(&buffer[..count]);
-            match refusals.map(|all| all.iter().filter(is_error).count()) {
+            let event = decoder.borrow_mut().feed(Sender::Server, &buffer[..count]).events.pop();
+            let reply = event.filter(|_| decoder.borrow().is_for_store());
+            match reply.map(|reply| reply.errors.iter().filter(is_error).count()) {
                 None => entry.note(
-                    "can hide errors, because only HTTP/1, PostgreSQL and Redis without TLS are read",
+                    "can hide errors, because only HTTP, gRPC, PostgreSQL and Redis without TLS are read",
                 ),
                 Some(1..) => entry.note("has returned an error"),
                 Some(0) if decoder.borrow().is_in_transaction() => {}

@@ -3,7 +3,6 @@
 
 use std::future::pending;
 use std::io::{self, Cursor, ErrorKind};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -13,11 +12,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::framing::Message;
+use super::repeat::{Outcome, STREAM_PAUSE, State};
 use crate::state::disturbance::disturbance;
 use crate::state::world;
 
-/// A message that pauses this long is a stream.
-const STREAM_PAUSE: Duration = Duration::from_millis(20);
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// The connection to a client or to a server.
@@ -71,12 +69,10 @@ pub(super) struct Attempt {
     pub state: State,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum State {
-    Complete,
-    Streaming,
-    /// The connection has ended before the response.
-    Broken,
+impl Outcome for Attempt {
+    fn response(&self) -> (&Message, State) {
+        (&self.response, self.state)
+    }
 }
 
 impl Upload {

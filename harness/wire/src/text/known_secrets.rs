@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 
 use super::secret_names::{holds_secret, is_common_word};
-use super::secrets::{Found, HIDDEN, find, hide, secret_part};
+use super::secrets::{Found, HIDDEN, find, hide, is_redis_client, secret_part};
 
 /// A shorter value also occurs by chance.
 const VALUE_MIN: usize = 6;
@@ -20,7 +20,6 @@ const PART_MIN: [usize; 2] = [4, 10];
 const ELLIPSIS: &str = "…";
 
 /// The secrets that are known by their values.
-#[cfg_attr(not(feature = "images"), expect(unreachable_pub, reason = "only the command needs it"))]
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Secrets {
     /// Each text that has a secret at its end, with the length of the name in front of that.
@@ -33,7 +32,6 @@ impl std::fmt::Debug for Secrets {
     }
 }
 
-#[cfg_attr(not(feature = "images"), allow(unreachable_pub, dead_code, reason = "for the command"))]
 impl Secrets {
     /// Learns a variable with the name of a secret, or else the secrets in its value, such as a URL's password.
     pub fn learn_variable(&mut self, name: &str, value: &str) {
@@ -46,7 +44,7 @@ impl Secrets {
     /// Learns the secrets in the words of a command.
     pub fn learn_command(&mut self, words: &[String]) {
         for [option, value] in words.array_windows() {
-            if let Some(start) = secret_part(option.as_bytes(), value.as_bytes()) {
+            if let Some(start) = secret_of(words, option, value) {
                 self.learn(&format!("{option} {}", &value[..start]), &value[start..]);
             }
         }
@@ -125,14 +123,18 @@ impl Secrets {
     /// Hides the known secrets in the words of a command, and those that stand beside their names.
     pub fn mask_command(&self, words: &[String]) -> Vec<String> {
         let options = [""].into_iter().chain(words.iter().map(String::as_str));
-        let mask =
-            |(option, word): (&str, &String)| match secret_part(option.as_bytes(), word.as_bytes())
-            {
-                Some(start) => self.mask(&word[..start]) + HIDDEN,
-                None => hide(&self.mask(word)),
-            };
+        let mask = |(option, word): (&str, &String)| match secret_of(words, option, word) {
+            Some(start) => self.mask(&word[..start]) + HIDDEN,
+            None => hide(&self.mask(word)),
+        };
         options.zip(words).map(mask).collect()
     }
+}
+
+/// Returns where the secret starts in the value of an option of this command.
+fn secret_of(command: &[String], option: &str, value: &str) -> Option<usize> {
+    let is_for_redis = command.iter().any(|word| is_redis_client(word.as_bytes()));
+    secret_part(option.as_bytes(), value.as_bytes(), is_for_redis)
 }
 
 /// Returns the parts of a value that can appear without the rest.
@@ -226,5 +228,6 @@ mod tests {
             Secrets::default().mask_command(&words(line)).join("|"),
             "run|--password|***|-u|ann:***|-H|Cookie: ***|--env|DB_PASS=***|-u|api.py"
         );
+        assert_eq!(Secrets::default().mask_command(&words("redis-cli|-a|pw"))[2], "***");
     }
 }

@@ -1,9 +1,25 @@
-//! Divides a query into statements, by the lexical rules of PostgreSQL.
+//! Divides a query into statements by the lexical rules of PostgreSQL, and guesses their effect.
 //!
 //! A crate with a tokenizer would bring its parser along, which every user of `sim()` would have to compile.
 
 use super::replaceable::skip_comments;
+use crate::event::{Effect, Subject, Turn};
+use crate::text::without_ids;
 
+/// Statements that begin with these concern only their session.
+const SESSION_WORDS: [&str; 10] = [
+    "",
+    "begin",
+    "deallocate",
+    "discard",
+    "release",
+    "reset",
+    "rollback",
+    "savepoint",
+    "set",
+    "start",
+];
+const READING_WORDS: [&str; 4] = ["explain", "fetch", "select", "show"];
 /// The beginnings of the built-in functions that often come first in a query.
 const READING_FUNCTIONS: [&str; 26] = [
     "array",
@@ -34,8 +50,35 @@ const READING_FUNCTIONS: [&str; 26] = [
     "version",
 ];
 
+/// Returns what the queries of one write are to their session.
+pub(super) fn turn(queries: &[String], is_in_transaction: bool) -> Turn {
+    let verb = |statement: &str| {
+        let word = statement.split(|letter: char| !letter.is_alphabetic()).next();
+        word.unwrap_or_default().to_lowercase()
+    };
+    let all = queries.iter().flat_map(|query| statements(query));
+    let (mut statements, mut is_open, mut commits) = (Vec::new(), is_in_transaction, false);
+    for statement in all {
+        match &*verb(&statement) {
+            "commit" | "end" => commits = true,
+            "begin" | "start" => is_open = true,
+            verb if SESSION_WORDS.contains(&verb) => {}
+            _ => statements.push(statement),
+        }
+    }
+    let writes =
+        statements.iter().any(|it| !READING_WORDS.contains(&&*verb(it)) || calls_procedure(it));
+    let effect = match () {
+        () if statements.is_empty() => return if commits { Turn::Commit } else { Turn::Setup },
+        () if commits || (writes && !is_open) => Effect::Commit,
+        () if writes => Effect::Pending,
+        () => Effect::None,
+    };
+    Turn::Request(Subject::statement(&without_ids(&statements.join("; ")), effect))
+}
+
 /// Returns each statement from its first word on, with a `*` in place of each string.
-pub(super) fn statements(query: &str) -> Vec<String> {
+fn statements(query: &str) -> Vec<String> {
     let (mut all, mut statement, mut rest) = (Vec::new(), String::new(), query);
     while let Some(letter) = rest.chars().next() {
         let follows_word = statement.ends_with(|it: char| it.is_alphanumeric() || it == '_');
@@ -93,7 +136,7 @@ fn dollar_quoted(text: &str) -> Option<usize> {
 }
 
 /// Returns whether a statement begins like `select pay(1)` or `select * from pay(1)`. Such a function can write.
-pub(super) fn calls_procedure(statement: &str) -> bool {
+fn calls_procedure(statement: &str) -> bool {
     let Some((start, _)) = statement.split_once('(') else { return false };
     let start = start.to_lowercase();
     match Vec::from_iter(start.split_whitespace())[..] {
@@ -129,5 +172,28 @@ fn only_a_function_of_the_application_can_write() {
         ("select (1)", false),
     ] {
         assert_eq!(calls_procedure(statement), expected, "{statement}");
+    }
+}
+
+#[test]
+fn statement_commits_unless_a_transaction_is_open() {
+    let request = |name: &str, effect| {
+        Turn::Request(Subject { name: name.to_owned(), is_statement: true, effect })
+    };
+    for (text, is_open, expected) in [
+        (
+            "insert into t values ('a', 1)",
+            false,
+            request("insert into t values (*, *)", Effect::Commit),
+        ),
+        ("delete from t", true, request("delete from t", Effect::Pending)),
+        ("BEGIN; /* app */ delete from t", false, request("delete from t", Effect::Pending)),
+        ("select a from t", true, request("select a from t", Effect::None)),
+        ("select pay(1)", false, request("select pay(*)", Effect::Commit)),
+        ("select 'a; commit'", true, request("select *", Effect::None)),
+        ("COMMIT", true, Turn::Commit),
+        ("BEGIN; SET a = 1;", false, Turn::Setup),
+    ] {
+        assert_eq!(turn(&[text.to_owned()], is_open), expected, "{text}");
     }
 }

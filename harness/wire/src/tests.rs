@@ -9,6 +9,16 @@ const STARTUP: &[u8] = b"\0\0\0\x10\0\x03\0\0user\0a\0\0";
 const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 const GET: &[u8] = b"GET /orders?id=1 HTTP/1.1\r\nhost: a\r\n\r\n";
 
+impl Decoder {
+    fn decode(&mut self, sender: Sender, bytes: &[u8]) -> Option<Decoded> {
+        self.feed(sender, bytes).decoded
+    }
+
+    fn opening(&mut self, sender: Sender, bytes: &[u8]) -> Option<Opening> {
+        self.feed(sender, bytes).events[0].opening
+    }
+}
+
 fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
     [&[kind][..], &(body.len() as u32 + 4).to_be_bytes(), body].concat()
 }
@@ -62,10 +72,10 @@ fn requests(text: &str) -> Vec<Vec<u8>> {
 /// Returns the requests of a write that an error would replace.
 fn replaced(decoder: &mut Decoder, sent: &mut u64, text: &str) -> String {
     let requests = requests(text);
-    let exchange = decoder.decode(Client, &requests.concat()).unwrap().exchange;
+    let opening = decoder.opening(Client, &requests.concat());
     let mut items = Vec::new();
     for (item, request) in text.split(',').zip(requests) {
-        if let Some(Exchange::Statement { start, end }) = exchange {
+        if let Some(Opening { start, end, .. }) = opening {
             items.extend((start..end).contains(sent).then_some(item));
         }
         *sent += request.len() as u64;
@@ -136,6 +146,7 @@ fn encrypted_session_is_left_alone() {
     let mut decoder = after(b"\0\0\0\x08\x04\xd2\x16\x2f");
     assert_eq!(decoder.decode(Server, b"S"), None);
     assert_eq!(decoder.decode(Client, STARTUP), None);
+    assert_eq!(decoder.opacity(), Some(Opacity::Encrypted));
 }
 
 #[test]
@@ -177,20 +188,24 @@ fn http_shows_the_body_of_an_error_and_the_end_of_a_long_path() {
     assert_eq!(text(b"HTTP/1.1 409 Conflict\r\n\r\nsold out"), "HTTP/1.1 409 Conflict: sold out");
     assert_eq!(text(b"HTTP/1.1 200 OK\r\n\r\ntea"), "HTTP/1.1 200 OK");
     let request = format!("POST /{}/cancel HTTP/1.1\r\n\r\n", "orders/".repeat(40));
-    assert!(http::request(request.as_bytes()).unwrap().text.ends_with("/cancel HTTP/1.1"));
+    assert!(
+        after(GET).decode(Client, request.as_bytes()).unwrap().text.ends_with("/cancel HTTP/1.1")
+    );
 }
 
 #[test]
 fn http_exchange_is_one_request_and_its_final_response() {
     let mut decoder = after(GET);
-    let mut exchange =
-        |sender, bytes: &[u8]| decoder.decode(sender, bytes).and_then(|it| it.exchange);
+    let mut exchange = |sender, bytes: &[u8]| {
+        let opening = decoder.opening(sender, bytes)?;
+        [Fault::Refuse, Fault::Replace].into_iter().find(|fault| opening.allows(*fault))
+    };
     assert_eq!(exchange(Server, b"HTTP/1.1 100 Continue\r\n\r\n"), None);
-    assert_eq!(exchange(Server, b"HTTP/1.1 200 OK\r\n\r\n"), Some(Exchange::HttpResponse));
-    assert_eq!(exchange(Client, GET), Some(Exchange::HttpRequest));
+    assert_eq!(exchange(Server, b"HTTP/1.1 200 OK\r\n\r\n"), Some(Fault::Replace));
+    assert_eq!(exchange(Client, GET), Some(Fault::Refuse));
     assert_eq!(exchange(Client, GET), None);
     assert_eq!(exchange(Server, b"HTTP/1.1 200 OK\r\n\r\n"), None);
-    let Decoded { text, topic, .. } = http::request(GET).unwrap();
+    let Decoded { text, topic, .. } = after(GET).decode(Client, GET).unwrap();
     assert_eq!([text, topic], ["GET /orders?id=1 HTTP/1.1", "GET /orders"]);
 }
 

@@ -30,7 +30,7 @@ const OTHER_ENDINGS: [&str; 10] =
     ["dir", "file", "header", "method", "name", "path", "stdin", "ttl", "type", "url"];
 
 /// Returns whether a text has the name of a secret field.
-pub(super) fn is_mentioned(text: &[u8]) -> bool {
+pub(crate) fn is_mentioned(text: &[u8]) -> bool {
     let has =
         |name: &str| text.windows(name.len()).any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
     WORDS.into_iter().any(has)

@@ -6,16 +6,23 @@
 use redis_protocol::resp3::decode::complete;
 use redis_protocol::resp3::types::{OwnedFrame, Resp3Frame};
 
-use super::secret_names::is_mentioned;
-use super::secrets::{HIDDEN, is_harmless};
-use super::values::printable;
-use super::{Decoded, Sender, head, shorten};
+use crate::decoder::{Opacity, Protocol};
+use crate::event::{Decoded, Effect, Event, Reading, Sender, Subject, Turn, Weight};
+use crate::text::{HIDDEN, head, is_harmless, is_mentioned, printable, shorten, without_ids};
 
 const TEXT_MAX: usize = 100;
 const SETUP_COMMANDS: [&str; 4] = ["AUTH", "CLIENT", "HELLO", "SELECT"];
+/// A command only reads if its name has a part of the first list, and none of the second.
+const NAME_PARTS: [&[&str]; 2] = [
+    &[
+        "CARD", "EXISTS", "GET", "INFO", "KEYS", "LEN", "MEMBER", "PING", "RANGE", "SCAN", "SCORE",
+        "TTL",
+    ],
+    &["DEL", "REM", "SET", "STORE"],
+];
 
-pub(super) fn is_start(bytes: &[u8]) -> bool {
-    matches!(bytes, [b'*', digit, ..] if digit.is_ascii_digit())
+pub(crate) fn starts(sender: Sender, bytes: &[u8]) -> bool {
+    sender == Sender::Client && matches!(bytes, [b'*', digit, ..] if digit.is_ascii_digit())
 }
 
 #[derive(Default)]
@@ -23,29 +30,27 @@ pub(crate) struct Connection {
     /// Whether one of the latest commands names a secret, which any string in their replies could then be.
     asks_for_secret: bool,
     is_answered: bool,
-    #[cfg(any(feature = "programs", test))]
-    pub(super) replies: Replies,
+    replies: Replies,
 }
 
 /// Follows the frames of a server across its writes, so that no value is taken for an error.
-#[cfg(any(feature = "programs", test))]
 #[derive(Default)]
-pub(super) struct Replies {
+struct Replies {
     /// The start of a line that has not ended.
     line: Vec<u8>,
     /// The bytes that a string lacks, with its line break.
     missing: usize,
 }
 
-#[cfg(any(feature = "programs", test))]
 impl Replies {
     /// Also finds those within an array, such as the reply to `EXEC`. Returns `None` if a length is malformed.
-    pub fn errors(&mut self, mut bytes: &[u8]) -> Option<Vec<String>> {
+    fn errors(&mut self, mut bytes: &[u8]) -> Option<Vec<String>> {
         let mut errors = Vec::new();
         loop {
             self.missing -= bytes.split_off(..self.missing.min(bytes.len()))?.len();
             let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
                 self.line.extend(head(bytes));
+                self.line.truncate(head(&self.line).len());
                 return Some(errors);
             };
             self.line.extend(head(bytes.split_off(..=end)?));
@@ -63,19 +68,60 @@ impl Replies {
     }
 }
 
-impl Connection {
-    /// Returns `None` if the write starts inside a value.
-    pub(super) fn decode(&mut self, sender: Sender, bytes: &[u8]) -> Option<Decoded> {
+impl Protocol for Connection {
+    fn feed(&mut self, sender: Sender, bytes: &[u8]) -> Result<Reading, Opacity> {
         let was_answered = std::mem::replace(&mut self.is_answered, sender == Sender::Server);
         if sender == Sender::Client {
             self.asks_for_secret =
                 (self.asks_for_secret && !was_answered) || is_mentioned(head(bytes));
         }
-        decode(sender, bytes, self.asks_for_secret && sender == Sender::Server)
+        let line = decode(sender, bytes, self.asks_for_secret && sender == Sender::Server);
+        let event = match (sender, &line) {
+            (Sender::Client, Some((_, commands))) => turn(commands).into(),
+            (Sender::Client, None) => Turn::Rest.into(),
+            (Sender::Server, _) => {
+                let errors = self.replies.errors(bytes).ok_or(Opacity::Malformed)?;
+                Event { errors, ..Turn::Reply.into() }
+            }
+        };
+        let weight = if event.turn == Turn::Setup { Weight::Setup } else { Weight::Work };
+        let decoded = line.map(|(text, _)| Decoded {
+            topic: text.clone(),
+            text,
+            weight,
+            ..Decoded::default()
+        });
+        Ok(Reading { decoded, events: vec![event], ..Reading::default() })
     }
 }
 
-fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<Decoded> {
+fn turn(commands: &[String]) -> Turn {
+    let is_setup = |command: &String| {
+        let name = command.split(' ').next().unwrap_or_default();
+        SETUP_COMMANDS.iter().any(|setup| setup.eq_ignore_ascii_case(name))
+    };
+    if commands.iter().all(is_setup) {
+        return Turn::Setup;
+    }
+    let (names, writes): (Vec<_>, Vec<_>) = commands.iter().map(|it| name_of(it)).unzip();
+    let effect = if writes.contains(&true) { Effect::Commit } else { Effect::None };
+    Turn::Request(Subject::statement(&names.join("; "), effect))
+}
+
+/// Returns a command with the first part of its key, and whether it can write.
+fn name_of(text: &str) -> (String, bool) {
+    let mut words = text.split(' ');
+    let (command, key) = (words.next().unwrap_or_default().to_uppercase(), words.next());
+    let key = key.map_or_default(|key| match key.split_once(':') {
+        Some((prefix, _)) => format!(" {}:*", without_ids(prefix)),
+        None => format!(" {}", without_ids(key)),
+    });
+    let [reads, changes] = NAME_PARTS.map(|parts| parts.iter().any(|it| command.contains(it)));
+    (command + &key, !reads || changes)
+}
+
+/// Returns the text of a write, and that of each command or reply in it. That is `None` if it starts inside a value.
+fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<(String, Vec<String>)> {
     let mut text = String::new();
     // The number of values that each open array lacks.
     let mut open = Vec::<usize>::new();
@@ -118,13 +164,7 @@ fn decode(sender: Sender, mut bytes: &[u8], hides_strings: bool) -> Option<Decod
     starts.push(text.len());
     let part = |&[start, end]: &[usize; 2]| shorten(text[start..end].trim_suffix("; "), TEXT_MAX);
     let parts = Vec::from_iter(starts.array_windows().map(part));
-    let text = shorten(text.trim_end_matches("; "), TEXT_MAX);
-    let is_setup = |command: &String| {
-        let name = command.split(' ').next().unwrap_or_default();
-        SETUP_COMMANDS.iter().any(|setup| setup.eq_ignore_ascii_case(name))
-    };
-    let is_setup = sender == Sender::Client && parts.iter().all(is_setup);
-    Some(Decoded { topic: text.clone(), text, parts, is_setup, ..Decoded::default() })
+    Some((shorten(text.trim_end_matches("; "), TEXT_MAX), parts))
 }
 
 /// Finds the arguments of `AUTH`, also within `HELLO` and `MIGRATE`, a password of `ACL SETUSER`, and a field's value.
@@ -183,4 +223,11 @@ fn only_an_error_frame_is_an_error_wherever_the_writes_end() {
             assert_eq!(Vec::from_iter(errors), expected, "{size}");
         }
     }
+}
+
+#[test]
+fn name_has_the_command_and_the_start_of_its_key() {
+    assert_eq!(name_of("hset user:ada age 3"), ("HSET user:*".to_owned(), true));
+    assert_eq!(name_of("GET k1"), ("GET *".to_owned(), false));
+    assert!(name_of("GETDEL a").1 && name_of("ZREMRANGEBYRANK a 0 1").1);
 }

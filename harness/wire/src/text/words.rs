@@ -3,6 +3,7 @@
 use super::secrets::show;
 
 const TEXT_MAX: usize = 64;
+const VALUE_MAX: usize = 40;
 /// Users' pins count the messages that have their words in this many bytes, so it never changes.
 const HEAD_SIZE: usize = 512;
 /// The first byte of a TLS record, whose content is random.
@@ -14,11 +15,12 @@ const COMPARED_BYTES: usize = 96;
 const WORDS_MAX: usize = 4;
 const WORD_LENGTHS: std::ops::RangeInclusive<usize> = 3..=24;
 
-fn is_encrypted(message: &[u8]) -> bool {
+pub(crate) fn is_encrypted(message: &[u8]) -> bool {
     matches!(message, [kind, 3, ..] if TLS_RECORDS.contains(kind))
 }
 
-pub(crate) fn head(message: &[u8]) -> &[u8] {
+/// Returns the start of a message, in which pins look for their words.
+pub fn head(message: &[u8]) -> &[u8] {
     &message[..message.len().min(HEAD_SIZE)]
 }
 
@@ -27,7 +29,7 @@ fn is_text(byte: &u8) -> bool {
 }
 
 /// Spells out the zeros in what is otherwise text, as a damaged file leaves them.
-pub(super) fn with_zeros(bytes: &[u8]) -> Option<String> {
+fn with_zeros(bytes: &[u8]) -> Option<String> {
     let is_damaged_text = bytes.get(..WORD_MIN)?.iter().all(is_text)
         && bytes.contains(&0)
         && bytes.iter().all(|byte| is_text(byte) || *byte == 0);
@@ -39,8 +41,17 @@ pub(super) fn with_zeros(bytes: &[u8]) -> Option<String> {
     is_damaged_text.then(|| bytes.chunk_by(|a, b| (*a == 0) == (*b == 0)).map(spell).collect())
 }
 
+/// Returns a value that is text as one short line, and the size of anything else.
+pub(crate) fn printable(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => show(text, VALUE_MAX),
+        _ => with_zeros(bytes)
+            .map_or_else(|| format!("({} bytes)", bytes.len()), |text| show(&text, VALUE_MAX)),
+    }
+}
+
 /// Returns the text in a message, without what a binary protocol puts around it.
-pub(crate) fn readable_text(head: &[u8]) -> String {
+pub fn readable_text(head: &[u8]) -> String {
     if let Some(text) = with_zeros(head) {
         return show(&text, TEXT_MAX);
     }
@@ -57,21 +68,21 @@ pub(crate) fn readable_text(head: &[u8]) -> String {
 }
 
 /// Returns the readable words of a message.
-pub(crate) fn words(bytes: &[u8]) -> Vec<&str> {
+pub fn words(bytes: &[u8]) -> Vec<&str> {
     let bytes = &bytes[..bytes.len().min(COMPARED_BYTES)];
     let runs = bytes.split(|byte| !byte.is_ascii_alphabetic()).filter(|run| run.len() >= WORD_MIN);
     runs.filter_map(|run| str::from_utf8(run).ok()).collect()
 }
 
-/// The word may follow a letter, because a binary length in front of it can look like one.
-pub(crate) fn contains(message: &[u8], word: &str) -> bool {
+/// Returns whether a message has a word. The word may follow a letter, because a binary length in front of it can look like one.
+pub fn contains(message: &[u8], word: &str) -> bool {
     let mut starts =
         (0..message.len()).filter(|start| message[*start..].starts_with(word.as_bytes()));
     starts.any(|start| !message.get(start + word.len()).is_some_and(u8::is_ascii_alphabetic))
 }
 
 /// Returns the first words that name an operation, without IDs and lengths.
-pub(crate) fn stable_words(message: &[u8]) -> Vec<String> {
+pub fn stable_words(message: &[u8]) -> Vec<String> {
     let message = if is_encrypted(message) { &[] } else { message };
     let mut words = Vec::new();
     let mut start = 0;

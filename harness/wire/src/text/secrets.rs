@@ -5,31 +5,31 @@
 use super::secret_names::{holds_secret, is_common_word, is_mentioned, is_secret_name};
 use super::shorten;
 
-pub(super) const HIDDEN: &str = "***";
+pub(crate) const HIDDEN: &str = "***";
 /// A longer number is no counter, such as a fencing token, that a reader has to see.
 const COUNTER_DIGITS: usize = 5;
 /// What follows the cut of a line can show that its end is a password.
 const LOOKAHEAD: usize = 200;
 
 /// Returns whether a value of a secret field can be shown anyway.
-pub(super) fn is_harmless(value: &[u8]) -> bool {
+pub(crate) fn is_harmless(value: &[u8]) -> bool {
     let digits = value.strip_prefix(b"$").unwrap_or(value);
     [&b"null"[..], b"None", b"undefined"].contains(&value)
         || digits.len() <= COUNTER_DIGITS && digits.iter().all(u8::is_ascii_digit)
 }
 
 /// Like [`shorten`], without credentials.
-pub(crate) fn show(text: &str, length: usize) -> String {
+pub fn show(text: &str, length: usize) -> String {
     shorten(&hide(&shorten(text, length + LOOKAHEAD)), length)
 }
 
 /// Replaces the credentials in a text by `***`.
-pub(crate) fn hide(text: &str) -> String {
+pub fn hide(text: &str) -> String {
     String::from_utf8(hide_bytes(text.as_bytes())).expect("it cuts only beside ASCII")
 }
 
-/// Replaces what [`find`] finds.
-pub(crate) fn hide_bytes(text: &[u8]) -> Vec<u8> {
+/// Like [`hide`], for bytes.
+pub fn hide_bytes(text: &[u8]) -> Vec<u8> {
     let (mut shown, mut end) = (Vec::new(), 0);
     for Found { value, .. } in find(text) {
         shown.extend(&text[end..value.start]);
@@ -53,6 +53,7 @@ pub(super) struct Found {
 pub(super) fn find(text: &[u8]) -> Vec<Found> {
     let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || b"_-".contains(byte);
     let (mut found, mut at, mut has_name) = (Vec::new(), 0, false);
+    let mut is_for_redis = false;
     while let rest @ [first, ..] = &text[at..] {
         let word = &rest[..rest.iter().position(|byte| !is_letter(byte)).unwrap_or(rest.len())];
         let before = text[..at].last().copied();
@@ -60,7 +61,7 @@ pub(super) fn find(text: &[u8]) -> Vec<Found> {
         {
             Some(5..end_of(rest, 5, b"\r\n"))
         } else if !word.is_empty() {
-            field_value(rest, word, before).or_else(|| option_value(rest, word))
+            field_value(rest, word, before).or_else(|| option_value(rest, word, is_for_redis))
         } else if has_name && *first == b'\'' && before.is_some_and(|it| b" (,=E".contains(&it)) {
             Some(1..end_of_string(rest, 0))
         } else {
@@ -68,6 +69,7 @@ pub(super) fn find(text: &[u8]) -> Vec<Found> {
         };
         let Some(Span { start, end }) = value else {
             has_name |= is_mentioned(word);
+            is_for_redis = (is_for_redis || is_redis_client(word)) && !b"\n;|&".contains(first);
             at += word.len().max(1);
             continue;
         };
@@ -109,7 +111,7 @@ fn field_value(text: &[u8], name: &[u8], before: Option<u8>) -> Option<Span> {
 }
 
 /// Finds the password in `--password X` and in `-u USER:X`.
-fn option_value(text: &[u8], option: &[u8]) -> Option<Span> {
+fn option_value(text: &[u8], option: &[u8], is_for_redis: bool) -> Option<Span> {
     let start = option.len() + 1;
     let value = match text[option.len()..] {
         _ if !option.starts_with(b"-") => return None,
@@ -120,12 +122,18 @@ fn option_value(text: &[u8], option: &[u8]) -> Option<Span> {
         [b' ' | b'=', first, ..] if first != b'-' => start..end_of(text, start, b" \t\r\n\0"),
         _ => return None,
     };
-    Some(value.start + secret_part(option, &text[value.clone()])?..value.end)
+    Some(value.start + secret_part(option, &text[value.clone()], is_for_redis)?..value.end)
+}
+
+/// Returns whether this program takes a password after `-a`.
+pub(super) fn is_redis_client(program: &[u8]) -> bool {
+    program.ends_with(b"redis-cli") || program.ends_with(b"valkey-cli")
 }
 
 /// Returns where the secret starts in the value of an option, if it has one.
-pub(super) fn secret_part(option: &[u8], value: &[u8]) -> Option<usize> {
+pub(super) fn secret_part(option: &[u8], value: &[u8], is_for_redis: bool) -> Option<usize> {
     let start = match option {
+        b"-a" if is_for_redis => 0,
         b"-u" | b"--user" | b"--proxy-user" => {
             let start = value.iter().position(|byte| *byte == b':')? + 1;
             // Docker's `-u` takes the numbers of a user and a group.
@@ -187,6 +195,7 @@ fn credentials_are_hidden_and_all_else_stays() {
             "curl -H 'Cookie: a=b' --oauth2-bearer x url",
             "curl -H 'Cookie: ***' --oauth2-bearer *** url",
         ),
+        ("/bin/redis-cli -h a -a x get b; ls -a c", "/bin/redis-cli -h a -a *** get b; ls -a c"),
         ("['token=x1', 'other']", "['token=***', 'other']"),
         ("AUTH default café\r\nPING", "AUTH ***\r\nPING"),
         (

@@ -1,6 +1,10 @@
 //! PostgreSQL. A session remembers its prepared statements, because a client sends their SQL and gets their types
 //! only once.
 
+mod replaceable;
+mod sql;
+mod values;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BytesMut;
@@ -12,10 +16,12 @@ use pgwire::messages::{
     SslNegotiationMetaMessage as Negotiation,
 };
 
-use super::replaceable::{Finder, Kind, skip_comments};
-use super::secret_names::is_mentioned;
-use super::secrets::show;
-use super::{Decoded, Exchange, Sender, Unreadable, shorten, values};
+pub use self::replaceable::Execution;
+use self::replaceable::{Finder, Kind, skip_comments};
+use crate::decoder::{Opacity, Protocol};
+use crate::event::{Decoded, Event, Reading, Sender, Turn, Weight};
+use crate::fault::{Edit, Fault, Injection, Opening};
+use crate::text::{is_mentioned, printable, shorten, show};
 
 const SQL_MAX: usize = 100;
 const TEXT_MAX: usize = 200;
@@ -23,18 +29,9 @@ const SHOWN_ROWS: usize = 3;
 /// The first half of the codes that ask for encryption or a cancellation.
 const SPECIAL_REQUEST: [u8; 2] = 1234_u16.to_be_bytes();
 
-/// Returns a request that the server cancels. A statement takes no virtual time, so a cancellation from another
-/// connection would never meet one. The answer is the same as if the replaced request had been cancelled at its
-/// start: an error, and then `ReadyForQuery`.
-pub(crate) fn cancellation() -> Vec<u8> {
-    signal_itself("pg_cancel_backend")
-}
-
-/// Like [`cancellation`], but the server ends the session.
-pub(crate) fn termination() -> Vec<u8> {
-    signal_itself("pg_terminate_backend")
-}
-
+/// Returns a request in which the server calls `function` for its own session. A statement takes no virtual time, so a
+/// cancellation from another connection would never meet one. The answer is the same as if the replaced request had
+/// been cancelled at its start: an error, and then `ReadyForQuery`.
 fn signal_itself(function: &str) -> Vec<u8> {
     // Only the role that has logged in may signal the session.
     let sql = format!(
@@ -45,8 +42,9 @@ fn signal_itself(function: &str) -> Vec<u8> {
     bytes.into()
 }
 
-pub(super) fn is_start(bytes: &[u8]) -> bool {
-    matches!(*bytes, [0, 0, _, _, a, b, _, _, ..] if [a, b] == [0, 3] || [a, b] == SPECIAL_REQUEST)
+pub(crate) fn starts(sender: Sender, bytes: &[u8]) -> bool {
+    sender == Sender::Client
+        && matches!(*bytes, [0, 0, _, _, a, b, _, _, ..] if [a, b] == [0, 3] || [a, b] == SPECIAL_REQUEST)
 }
 
 #[derive(Default)]
@@ -108,26 +106,38 @@ struct Line {
     errors: Vec<String>,
 }
 
-impl Session {
-    pub(super) fn is_in_transaction(&self) -> bool {
-        self.status.is_some_and(|status| status != TransactionStatus::Idle)
-    }
-
-    pub(super) fn decode(&mut self, sender: Sender, bytes: &[u8]) -> Result<Decoded, Unreadable> {
+impl Protocol for Session {
+    fn feed(&mut self, sender: Sender, bytes: &[u8]) -> Result<Reading, Opacity> {
         match sender {
             Sender::Client => self.decode_requests(bytes),
             Sender::Server => self.decode_replies(bytes),
         }
     }
 
-    fn decode_requests(&mut self, bytes: &[u8]) -> Result<Decoded, Unreadable> {
+    fn inject(&mut self, fault: Fault, at: Opening, [client, server]: [&str; 2]) -> Injection {
+        let (function, what) = match fault {
+            Fault::Cancel => ("pg_cancel_backend", "cancels this statement"),
+            _ => ("pg_terminate_backend", "terminates this session"),
+        };
+        let (part, bytes) = (at.start..at.end, signal_itself(function));
+        let edit = Edit::Replace { sender: Sender::Client, part, bytes, is_last: false };
+        Injection { edits: vec![edit], text: format!("{server} {what} of {client}") }
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.status.is_some_and(|status| status != TransactionStatus::Idle)
+    }
+}
+
+impl Session {
+    fn decode_requests(&mut self, bytes: &[u8]) -> Result<Reading, Opacity> {
         let (mut line, mut finder) = (Line::default(), Finder::default());
         let (first, is_idle) = (self.sent, self.awaited.is_empty());
         self.sent += bytes.len() as u64;
         self.requests.extend_from_slice(bytes);
         let mut start = self.sent - self.requests.len() as u64;
         while let Some(request) =
-            Frontend::decode(&mut self.requests, &self.context).map_err(|_| Unreadable)?
+            Frontend::decode(&mut self.requests, &self.context).map_err(|_| Opacity::Malformed)?
         {
             let end = self.sent - self.requests.len() as u64;
             let is_query = matches!(request, Frontend::Query(_));
@@ -147,9 +157,13 @@ impl Session {
             }
             start = end;
         }
-        let exchange = finder.found.map(|it| Exchange::Statement { start: it.start, end: it.end });
-        let executes = !line.topics.is_empty();
-        Ok(Decoded { executes, exchange, executions: finder.executions, ..line.finish() })
+        let opening = finder.found.map(|part| {
+            Opening::new(Sender::Client, [Fault::Cancel, Fault::EndSession]).at(0, part)
+        });
+        let (executes, executions) = (!line.topics.is_empty(), finder.executions);
+        let event = Event { opening, ..sql::turn(&line.topics, self.is_in_transaction()).into() };
+        let decoded = Some(Decoded { executes, executions, ..line.finish() });
+        Ok(Reading { decoded, events: vec![event], ..Reading::default() })
     }
 
     /// Returns whether no request so far can make the server skip the next one.
@@ -223,19 +237,20 @@ impl Session {
         }
     }
 
-    fn decode_replies(&mut self, bytes: &[u8]) -> Result<Decoded, Unreadable> {
+    fn decode_replies(&mut self, bytes: &[u8]) -> Result<Reading, Opacity> {
         let mut line = Line::default();
-        if let Some(Awaited::EncryptionAnswer) = self.awaited.front() {
-            self.awaited.pop_front();
-            return if bytes == b"N" { Ok(line.finish()) } else { Err(Unreadable) };
+        if self.awaited.pop_front_if(|it| matches!(it, Awaited::EncryptionAnswer)).is_none() {
+            self.replies.extend_from_slice(bytes);
+        } else if bytes != b"N" {
+            return Err(Opacity::Encrypted);
         }
-        self.replies.extend_from_slice(bytes);
         while let Some(reply) =
-            Backend::decode(&mut self.replies, &self.context).map_err(|_| Unreadable)?
+            Backend::decode(&mut self.replies, &self.context).map_err(|_| Opacity::Malformed)?
         {
             self.on_reply(reply, &mut line);
         }
-        Ok(line.finish())
+        let event = Event { errors: std::mem::take(&mut line.errors), ..Turn::Reply.into() };
+        Ok(Reading { decoded: Some(line.finish()), events: vec![event], ..Reading::default() })
     }
 
     fn on_reply(&mut self, reply: Backend, line: &mut Line) {
@@ -309,7 +324,7 @@ impl Session {
                 line.errors.push(format!("{}{message}", field(b'C')));
             }
             (Backend::NotificationResponse(notification), _) => {
-                let payload = format!(" {}", values::printable(notification.payload.as_bytes()));
+                let payload = format!(" {}", printable(notification.payload.as_bytes()));
                 line.add(&format!("notification {}", notification.channel), &payload);
             }
             (Backend::ReadyForQuery(ready), _) => {
@@ -330,18 +345,10 @@ impl Line {
 
     fn finish(mut self) -> Decoded {
         self.texts.extend((!self.rows.is_empty()).then(|| self.rows.join(" ")));
-        let is_setup = self.texts.is_empty();
-        let (text, topic) = match is_setup {
-            true => (self.setup.clone(), self.setup),
-            false => (shorten(&self.texts.join("; "), TEXT_MAX), self.topics.join("; ")),
+        let (text, topic, weight) = match self.texts.join("; ") {
+            _ if self.texts.is_empty() => (self.setup.clone(), self.setup, Weight::Setup),
+            text => (shorten(&text, TEXT_MAX), self.topics.join("; "), Weight::Work),
         };
-        Decoded {
-            text,
-            topic,
-            is_setup,
-            parts: self.topics,
-            errors: self.errors,
-            ..Decoded::default()
-        }
+        Decoded { text, topic, weight, ..Decoded::default() }
     }
 }

@@ -3,9 +3,7 @@
 use bytes::Buf;
 use jiff::Timestamp;
 
-use super::secrets::{HIDDEN, is_harmless, show};
-use super::shorten;
-use super::words::with_zeros;
+use crate::text::{HIDDEN, is_harmless, printable, shorten};
 
 const VALUE_MAX: usize = 40;
 const SHOWN_VALUES: usize = 8;
@@ -27,14 +25,6 @@ const TIMESTAMPS: [u32; 2] = [1114, 1184];
 const TEXTS: [u32; 5] = [19, 25, 114, 1042, 1043];
 /// Those of `int2`, `int4`, `text`, `varchar`, `int8` and `uuid`.
 const ARRAYS: [u32; 6] = [1005, 1007, 1009, 1015, 1016, 2951];
-
-/// Returns text as one short line, and the size of anything else.
-pub(super) fn printable(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => show(text, VALUE_MAX),
-        _ => with_zeros(bytes).map_or_else(|| size(bytes), |text| show(&text, VALUE_MAX)),
-    }
-}
 
 fn size(bytes: &[u8]) -> String {
     format!("({} bytes)", bytes.len())

@@ -65,7 +65,7 @@ pub(super) fn skip_comments(mut sql: &str) -> &str {
 
 /// A statement that a write executes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Execution {
+pub struct Execution {
     /// Its start, without comments and secrets.
     pub sql: String,
     /// Whether the write's error would fail it.
