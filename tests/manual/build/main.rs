@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// What the fragments of a page take for granted. `any()` has every type, and `it/stubs.rs` has the missing crates.
-const CONTEXTS: [(&str, &str); 8] = [
+const CONTEXTS: [(&str, &str); 9] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};

@@ -64,7 +64,7 @@ impl Sent {
 
     pub fn allows(&self, action: Action) -> bool {
         match fault_of(action) {
-            Some(fault) => self.opening.is_some_and(|opening| opening.allows(fault)),
+            Some(fault) => self.opening.is_some_and(|at| conversations().allows(fault, at)),
             None => action == Action::Hold && !self.is_one_stream,
         }
     }

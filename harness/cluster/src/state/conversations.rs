@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use harness_sim::io_events::{IoEvent, Message, Operation};
 use harness_sim::{ProcessId, Replacement};
@@ -15,6 +16,9 @@ use super::requests::{Request, Requests};
 use super::transfer::{Part, Transfer};
 use crate::state::{self, world};
 
+/// A client repeats a call that a GOAWAY has excluded only once, because no server shuts down twice in this time.
+const EXCLUSION_GAP: Duration = Duration::from_secs(1);
+
 /// The addresses of a sender and its receiver.
 pub(crate) type Flow = [SocketAddr; 2];
 
@@ -24,6 +28,7 @@ pub(crate) struct Conversations {
     requests: RefCell<Option<Requests>>,
     databases: RefCell<BTreeSet<ProcessId>>,
     has_streams: Cell<bool>,
+    last_exclusion: Cell<Option<Duration>>,
 }
 
 pub(crate) fn conversations() -> Rc<Conversations> {
@@ -155,6 +160,13 @@ impl Conversations {
         }
     }
 
+    /// Returns whether a fault can start at an event.
+    pub fn allows(&self, fault: Fault, at: Opening) -> bool {
+        let is_recent = |time| world().now() < time + EXCLUSION_GAP;
+        at.allows(fault)
+            && !(fault == Fault::Exclude && self.last_exclusion.get().is_some_and(is_recent))
+    }
+
     /// Starts a fault at the latest write of a connection. Returns its text, and whether it has an effect.
     pub fn inject(
         &self,
@@ -162,6 +174,9 @@ impl Conversations {
         (fault, at): (Fault, Opening),
         names: [&str; 2],
     ) -> (String, bool) {
+        if fault == Fault::Exclude {
+            self.last_exclusion.set(Some(world().now()));
+        }
         let mut text = String::new();
         let has_effect = self.edit(connection, |decoder| {
             let injection = decoder.inject(fault, at, names);

@@ -95,6 +95,7 @@ impl Editor {
                 self.forward_half(part, &mut frames);
                 self.reset(part, ErrorCode::InternalError);
             }
+            // `Drain` of grpc-go does this. nginx sends only the final GOAWAY, which can exclude a call.
             Fault::GoAway => {
                 self.go_away(ANY_STREAM);
                 self.add(Server, 0, Content::Ping { data: PING, is_answer: false });
@@ -128,7 +129,7 @@ impl Editor {
         }
     }
 
-    /// Answers as Envoy does if it cannot reach its server, or has lost it.
+    /// Answers as Envoy does if it cannot reach its server. After a head, only a server such as grpc-go sends a status.
     fn answer(&mut self, part: &Part) {
         let field = HeaderField::from_static;
         let mut fields = match part.is_grpc {

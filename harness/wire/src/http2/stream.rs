@@ -201,10 +201,15 @@ impl Part {
         !self.has_head && self.size == 0 && (self.is_reset || self.opens_window && !self.is_over)
     }
 
+    fn completes(&self) -> bool {
+        !self.headline.is_empty() || !self.messages.is_empty() || self.ends_series
+    }
+
     pub fn weight(&self) -> Weight {
-        let is_empty = self.headline.is_empty() && self.messages.is_empty();
         match () {
-            () if !is_empty || self.ends_series || self.opens_window => Weight::Work,
+            () if self.completes() || self.opens_window || self.opens() && self.size > 0 => {
+                Weight::Work
+            }
             // Its message is in a later write, if the call has one.
             () if self.opens() => Weight::Probe,
             () => Weight::Routine,
@@ -222,6 +227,7 @@ impl Part {
         };
         let mut words = vec![&*label, &self.headline];
         words.extend(self.messages.iter().map(String::as_str));
+        words.extend((self.size > 0 && !self.completes()).then_some("(a part of a message)"));
         words.extend(self.ends_series.then_some("(end)"));
         words.extend(
             self.opens_window.then_some("(a window update, which the call has waited for)"),
@@ -248,7 +254,7 @@ impl Part {
             continues: self.follows_head
                 && (begun == 0 || self.follows_piece || self.begun[0] == 0),
             begun,
-            completes: self.weight() == Weight::Work && !self.is_aside(),
+            completes: self.completes() && !self.is_aside(),
         };
         let call = Call {
             stream: self.id,
@@ -303,9 +309,7 @@ impl Part {
             Fault::Reset if self.opens() => {
                 format!("{client} gets REFUSED_STREAM, and its {name} does not reach {server}")
             }
-            Fault::Reset => {
-                format!("{client} gets RST_STREAM, and {to} misses this part of {name}")
-            }
+            Fault::Reset => format!("{client} gets RST_STREAM in place of this message of {name}"),
             Fault::Cut => format!("{client} gets RST_STREAM within this reply to {name}"),
             Fault::HoldStream => format!("hold of the data of {name} from {from} to {to}"),
             Fault::HoldWindows => format!("hold of the window updates from {from} to {to}"),

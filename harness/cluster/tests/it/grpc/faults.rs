@@ -58,6 +58,22 @@ fn each_fault_leaves_the_next_call_intact() {
     ");
 }
 
+/// grpc-go, grpcio and grpc-java repeat such a call by themselves, but only once.
+#[test]
+fn goaway_never_excludes_the_repeat_of_an_excluded_call() {
+    let exclude = |nth| {
+        format!("send GOAWAY before the {nth} message to ledger from test in bank.Ledger/Debit")
+    };
+    let result = sim().schedule(&["1st", "2nd"].map(exclude).join(";")).try_run(async |sim| {
+        Books::default().start(sim);
+        sim.chaos("ledger", KINDS);
+        client(false).debit(entry("a")).await.unwrap_err();
+        Ok(client(false).debit(entry("a")).await.map(drop)?)
+    });
+    let message = result.unwrap_err().message;
+    assert!(message.contains("2nd message") && message.contains("did not occur"), "{message}");
+}
+
 /// Without credit for the dropped data, the connection's window would close for good.
 #[test]
 fn refused_uploads_leave_the_window_open() {
