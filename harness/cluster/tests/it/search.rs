@@ -256,6 +256,7 @@ fn faults_stay_inside_chaos_and_a_pass_says_what_was_tried() {
       single faults: 38 of 48; pairs: 12 of 120; triples: 0 of 0; random schedules: 2
       without faults, but with split reads and in other orders: 2; across midnight and other dates: 5 of 11
       never had an effect on a: SlowDisk
+      could not read: test -> a (an unknown protocol)
     ");
 }
 

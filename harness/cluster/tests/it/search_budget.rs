@@ -147,7 +147,7 @@ fn each_kind_gets_a_run_or_is_marked_as_not_tried() {
             }
             Ok(())
         });
-        search.to_string().lines().last().unwrap().to_owned()
+        search.to_string().lines().find(|line| line.contains("never had")).unwrap().to_owned()
     };
     assert_eq!(summary(2), "  never had an effect on a: Latency (not tried), SlowDisk");
     assert_eq!(summary(20), "  never had an effect on a: SlowDisk");

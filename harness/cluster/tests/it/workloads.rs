@@ -120,6 +120,7 @@ fn passing_search_says_what_its_calls_have_met() {
       single faults: 113 of 824; pairs: 32 of 1722; triples: 6 of 8; random schedules: 7
       without faults, but with split reads and in other orders: 3; across midnight and other dates: 11 of 12
       calls: 1229; overlapping a fault: 502; succeeded: 814; without effect: 0; unknown: 415
+      could not read: test -> counter (an unknown protocol)
     ");
 }
 
