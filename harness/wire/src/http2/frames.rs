@@ -1,5 +1,6 @@
 //! Turns the bytes of one side into frames, and encodes the frames that a fault adds or changes.
 
+use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 use bytes::{Bytes, BytesMut};
 use shiguredo_http2::frame::decoder::decode_header;
 use shiguredo_http2::{
@@ -185,8 +186,15 @@ impl Frame {
     /// Returns its fields as the lines of HTTP/1, if it has any.
     pub fn head_text(&self) -> String {
         let Content::Head { fields, .. } = &self.content else { return String::new() };
-        let lines = fields.iter().flat_map(|it| [it.name(), b": ", it.value(), b"\r\n"]);
-        String::from_utf8_lossy(&Vec::from_iter(lines).concat()).into_owned()
+        let line = |name: &[u8], value: &[u8]| [name, b": ", value, b"\r\n"].concat();
+        let lines = fields.iter().map(|it| line(it.name(), it.value()));
+        // The programs know gRPC's binary metadata only in its decoded form.
+        let binary = fields.iter().filter_map(|it| {
+            let name = it.name().strip_suffix(b"-bin")?;
+            let encoded = it.value().split(|byte| *byte == b'=').next()?;
+            Some(line(name, &BASE64_STANDARD_NO_PAD.decode(encoded).ok()?))
+        });
+        String::from_utf8_lossy(&Vec::from_iter(lines.chain(binary)).concat()).into_owned()
     }
 }
 

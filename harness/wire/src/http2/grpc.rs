@@ -112,10 +112,21 @@ impl Message<'_> {
         if is_compressed {
             return format!("({size} compressed bytes)");
         }
-        let lowercase = name.to_lowercase();
-        let is_secret = is_mentioned(name.as_bytes())
-            || SECRET_WORDS.split(' ').any(|word| lowercase.contains(word));
         etcd::text(name, sender, start)
-            .unwrap_or_else(|| protobuf::text(start, start.len() < size, is_secret))
+            .unwrap_or_else(|| protobuf::text(start, start.len() < size, has_secrets(name)))
     }
+
+    /// Returns the strings that its text hides, as the lines of a head. Later calls and logs can have them too.
+    pub fn secrets(&self, name: &str) -> String {
+        if self.is_compressed || !has_secrets(name) {
+            return String::new();
+        }
+        protobuf::strings(self.start).iter().map(|text| format!("secret: {text:?}\r\n")).collect()
+    }
+}
+
+fn has_secrets(name: &str) -> bool {
+    // An author is no authorisation.
+    let lowercase = name.to_lowercase().replace("authori", "auth ").replace("author", "");
+    is_mentioned(name.as_bytes()) || SECRET_WORDS.split(' ').any(|word| lowercase.contains(word))
 }

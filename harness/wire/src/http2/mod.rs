@@ -228,10 +228,11 @@ impl Session {
             let opening = Opening::new(write.sender, part.faults(is_leaving));
             part.event(is_free.then(|| opening.at(part.id, write.bytes.clone())))
         };
+        let secrets = write.parts.iter().map(|part| part.secrets.clone());
         Reading {
             decoded: Some(Decoded { text, topic: topics.join("; "), weight, ..Decoded::default() }),
             events: write.parts.iter().map(event).collect(),
-            heads: write.frames.iter().map(Frame::head_text).collect(),
+            heads: write.frames.iter().map(Frame::head_text).chain(secrets).collect(),
         }
     }
 }

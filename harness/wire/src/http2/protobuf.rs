@@ -49,6 +49,25 @@ fn varint(bytes: &mut &[u8]) -> Option<u64> {
     Some(digits.fold(0, |number, digit| number << 7 | u64::from(digit & 0x7f)))
 }
 
+/// Returns the strings of a message, including those of its nested messages.
+pub(super) fn strings(bytes: &[u8]) -> Vec<&str> {
+    let (mut found, mut messages) = (Vec::new(), vec![bytes]);
+    while let Some(message) = messages.pop() {
+        for (_, value) in fields(message).0 {
+            let Value::Bytes(bytes) = value else { continue };
+            match as_text(bytes) {
+                Some(text) => found.push(text),
+                None => messages.push(bytes),
+            }
+        }
+    }
+    found
+}
+
+fn as_text(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes).ok().filter(|text| !text.contains(char::is_control))
+}
+
 /// `is_cut` says that these are only its first bytes.
 pub(super) fn text(bytes: &[u8], is_cut: bool, hides_strings: bool) -> String {
     match fields(bytes) {
@@ -78,7 +97,7 @@ fn list(all: &[(u64, Value<'_>)], is_cut: bool, hides_strings: bool, depth: usiz
 }
 
 fn nested(bytes: &[u8], hides_strings: bool, depth: usize) -> String {
-    let is_text = str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control));
+    let is_text = as_text(bytes).is_some();
     match fields(bytes) {
         (all, true) if !is_text && depth < DEPTH_MAX => list(&all, false, hides_strings, depth + 1),
         (_, true) if !is_text => "{…}".to_owned(),

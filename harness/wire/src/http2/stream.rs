@@ -73,6 +73,8 @@ pub(super) struct Part {
     headline: String,
     error: Option<String>,
     messages: Vec<String>,
+    /// See [`grpc::Message::secrets`].
+    pub secrets: String,
     /// Whether it ends a request that does not have exactly one message.
     ends_series: bool,
 }
@@ -152,7 +154,8 @@ impl Stream {
         } else if self.is_grpc {
             flow.messages.feed(data, |message| match part.messages.len() {
                 ..MESSAGES_SHOWN => {
-                    part.messages.push(message.text(&self.subject.name, part.sender))
+                    part.secrets += &message.secrets(&self.subject.name);
+                    part.messages.push(message.text(&self.subject.name, part.sender));
                 }
                 MESSAGES_SHOWN => part.messages.push("…".to_owned()),
                 _ => {}
@@ -183,6 +186,7 @@ impl Part {
             headline: String::new(),
             error: None,
             messages: Vec::new(),
+            secrets: String::new(),
             ends_series: false,
         }
     }

@@ -165,6 +165,17 @@ fn strings_of_a_login_are_hidden() {
 }
 
 #[test]
+fn strings_of_a_login_and_binary_metadata_are_known_as_secrets_from_then_on() {
+    let mut link = Link::open();
+    let mut bytes = link.call(1, "/a.Users/Login", b"\x0a\x07hunter2\x12\x09\x0a\x07nested1");
+    bytes.extend(link.call(3, "/a.Books/GetAuthor", b"\x0a\x07public1"));
+    bytes.extend(link.head(Client, 5, 0, &[(":path", "/"), ("x-token-bin", "YmluYXJ5MQ==")]));
+    let mut secrets = crate::Secrets::default();
+    secrets.learn_text(&link.write(Client, &bytes).heads);
+    assert_eq!(secrets.mask("hunter2 nested1 binary1 public1"), "*** *** *** public1");
+}
+
+#[test]
 fn effect_depends_on_the_first_word_of_the_method() {
     let reads = |path| grpc_subject("application/grpc+proto", path).unwrap().effect == Effect::None;
     assert!(["/a/GetUser", "/a/list", "/a/read_rows"].into_iter().all(reads));

@@ -2,7 +2,7 @@
 //!
 //! It ends the suite's connection, so that connection outlives each fault, and a call can be repeated on another one.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
 use std::io;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use h2::{Reason, RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Request, Response, request, response};
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::framing::{CONTENT_MAX, Head, Message};
 use super::repeat::{Answer, Call, NOT_ARRIVED, Outcome, Route, STREAM_PAUSE, State};
@@ -52,10 +52,11 @@ struct Upload {
     is_complete: bool,
 }
 
-struct Exchange<'a> {
+struct Exchange<'a, 'b> {
     proxy: &'a Proxy<'a>,
     parts: &'a request::Parts,
     upload: &'a watch::Sender<Upload>,
+    client: &'a RefCell<&'b mut SendResponse<Bytes>>,
 }
 
 /// One try of a request.
@@ -89,9 +90,14 @@ pub(super) async fn serve(
     to: &Destination,
     waited: Duration,
 ) -> Result<(), h2::Error> {
-    let server = Mutex::new(Upstream::open(server).await.ok());
-    let proxy = Proxy { gateway, to, server, waited: waited.into() };
-    let mut connection = h2::server::Builder::new()
+    let (server, mut builder) = (Upstream::open(server).await.ok(), h2::server::Builder::new());
+    if let Some(server) = &server
+        && timeout(STREAM_PAUSE, server.allows_websockets()).await == Ok(true)
+    {
+        builder.enable_connect_protocol();
+    }
+    let proxy = Proxy { gateway, to, server: Mutex::new(server), waited: waited.into() };
+    let mut connection = builder
         .max_header_list_size(HEAD_MAX)
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
@@ -120,6 +126,8 @@ impl Upstream {
     async fn open(stream: TcpStream) -> Result<Self, h2::Error> {
         let (sender, driver) = h2::client::Builder::new()
             .enable_push(false)
+            // Calls wait for the server's limit. The suite does not know it, so a burst would be refused.
+            .initial_max_send_streams(0)
             .max_header_list_size(HEAD_MAX)
             .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
@@ -129,6 +137,14 @@ impl Upstream {
         // It ends with its last call, which reports its error.
         spawn(driver);
         Ok(Upstream { sender, faults: fault_count() })
+    }
+
+    /// Waits for the server's settings, of which h2 gives no notice.
+    async fn allows_websockets(&self) -> bool {
+        while self.sender.current_max_send_streams() == 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+        self.sender.is_extended_connect_protocol_enabled()
     }
 }
 
@@ -145,10 +161,11 @@ impl Proxy<'_> {
         let route = Route { gateway: self.gateway, to: self.to, head: &head };
         let upload = &watch::Sender::new(Upload::default());
         let forward = async {
-            let mut exchange = Exchange { proxy: self, parts: &parts, upload };
+            let shared = &RefCell::new(&mut client);
+            let mut exchange = Exchange { proxy: self, parts: &parts, upload, client: shared };
             let answer = tokio::select! {
                 biased;
-                _ = poll_fn(|cx| client.poll_reset(cx)) => return,
+                _ = poll_fn(|cx| shared.borrow_mut().poll_reset(cx)) => return,
                 answer = route.answer(&mut exchange, self.waited.take()) => answer,
             };
             match answer {
@@ -191,7 +208,7 @@ async fn receive(mut body: RecvStream, upload: &watch::Sender<Upload>) -> Result
     Ok(())
 }
 
-impl Call for Exchange<'_> {
+impl Call for Exchange<'_, '_> {
     type Server = SendRequest<Bytes>;
     type Attempt = Attempt;
 
@@ -216,11 +233,14 @@ impl Call for Exchange<'_> {
             &*self.upload.borrow(),
             Upload { chunks, trailers: None, is_complete: true } if chunks.is_empty()
         );
-        let (head, stream) = server
+        let (mut head, stream) = server
             .send_request(Request::from_parts(self.parts.clone(), ()), is_empty)
             .map_err(|error| io::Error::new(NOT_ARRIVED, error))?;
         let mut sending = Sending { stream, sent: (!is_empty).then_some(0) };
         let receive = async {
+            while let Some(early) = poll_fn(|cx| head.poll_informational(cx)).await {
+                _ = self.client.borrow_mut().send_informational(early.map_err(attempt_error)?);
+            }
             let mut download = Download::new(head.await.map_err(attempt_error)?);
             while timeout(STREAM_PAUSE, download.buffer()).await.is_err()
                 && disturbance().borrow().is_active()

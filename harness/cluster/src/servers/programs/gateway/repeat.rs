@@ -161,7 +161,8 @@ impl Route<'_> {
                     "a part of an answer".to_owned()
                 }
                 Ok((attempt, (response, _))) if self.is_error(attempt, request.refusal.clone()) => {
-                    format!("an error with status {}", self.status(response))
+                    let label = if head.grpc_call().is_some() { "gRPC status" } else { "status" };
+                    format!("an error with {label} {}", self.status(response))
                 }
                 Ok(_) => return Ok((result?, false)),
             };
@@ -204,9 +205,11 @@ impl Route<'_> {
 
 fn is_safe(head: &Head, patterns: &[(String, bool)]) -> bool {
     let line = format!("{} {}", head.method, head.path);
-    let call = head.grpc_call().map(|call| call.name);
+    // People also write a method of gRPC as its path, or without its service.
+    let method = head.path.rsplit('/').next().unwrap_or_default();
+    let call = head.grpc_call().map(|call| [call.name, head.path.clone(), method.to_owned()]);
     let names = |pattern: &String| {
-        [&line].into_iter().chain(&call).any(|name| matches_pattern(pattern, name))
+        [&line].into_iter().chain(call.iter().flatten()).any(|name| matches_pattern(pattern, name))
             || *pattern == head.method
     };
     let named = patterns.iter().rfind(|(pattern, _)| names(pattern));
@@ -221,7 +224,9 @@ fn is_safe(head: &Head, patterns: &[(String, bool)]) -> bool {
 fn only_idempotent_and_named_requests_are_repeated() {
     let patterns =
         [("POST /search*", true), ("GET /pop", false), ("PATCH", true), ("*/Get*", true)];
+    let patterns = patterns.into_iter().chain([("/a.B/Set", true), ("Drop", true)]);
     let patterns = patterns.map(|(pattern, is_safe)| (pattern.to_owned(), is_safe));
+    let patterns = Vec::from_iter(patterns);
     for (method, path, header, expected) in [
         ("GET", "/a", "if-none-match", true),
         ("GET", "/pop?n=1", "host", false),
@@ -233,6 +238,8 @@ fn only_idempotent_and_named_requests_are_repeated() {
         ("POST", "/search/a", "host", true),
         ("PATCH", "/a", "host", true),
         ("POST", "/a.B/GetAll", "content-type: application/grpc\r\nte", true),
+        ("POST", "/a.B/Set", "content-type: application/grpc\r\nte", true),
+        ("POST", "/a.B/Drop", "content-type: application/grpc\r\nte", true),
         ("POST", "/a.B/Put", "content-type: application/grpc\r\nte", false),
     ] {
         let text = format!("{method} {path} HTTP/1.1\r\n{header}: x\r\n\r\n");
