@@ -58,6 +58,24 @@ pub struct Config {
     pub port_name: String,
     /// The emulated release.
     pub version: Version,
+    /// The retry budget.
+    pub retries: Retries,
+}
+
+/// The keys of linkerd's `retries.budget`.
+#[derive(Clone, Copy, Debug)]
+pub struct Retries {
+    /// `minRetriesPerSec`: the requeues that need no request.
+    pub min_per_second: u32,
+    /// `percentCanRetry`: the further requeues for each request, from 0 to 1000.
+    pub ratio: f64,
+    /// `ttlSecs`: for how long a request counts, from 1 to 60.
+    pub ttl_seconds: u8,
+}
+
+impl Retries {
+    /// finagle's defaults.
+    pub const DEFAULT: Retries = Retries { min_per_second: 10, ratio: 0.2, ttl_seconds: 10 };
 }
 
 impl Config {
@@ -71,6 +89,7 @@ impl Config {
             namespace: "default".into(),
             port_name: "http".into(),
             version,
+            retries: Retries::DEFAULT,
         }
     }
 

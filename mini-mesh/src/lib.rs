@@ -18,5 +18,5 @@ mod namer;
 mod proxy;
 mod router;
 
-pub use config::{Config, Error, UnknownVersion, Version};
+pub use config::{Config, Error, Retries, UnknownVersion, Version};
 pub use proxy::{Server, run};

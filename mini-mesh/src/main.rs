@@ -47,11 +47,10 @@ async fn main() -> ExitCode {
     let config = Config {
         listen_port: options.port,
         admin_port: Some(options.admin_port),
-        apiserver: options.apiserver,
         token: options.token,
         namespace: options.namespace,
         port_name: options.port_name,
-        version: options.emulate,
+        ..Config::new(options.apiserver, options.emulate)
     };
     let env = Machine::new("mini-mesh", ".").with_ip(options.bind_address).env();
     let server = match Server::bind(env, &config).await {

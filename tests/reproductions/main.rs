@@ -4,6 +4,7 @@
 //! own crate's `tests` directory.
 
 mod both_bugs;
+mod discovery;
 mod endpoints_null;
 mod grpc_quota;
 mod zone_loss;

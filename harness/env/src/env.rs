@@ -10,6 +10,7 @@ use crate::disk::Disk;
 use crate::host::{Host, Identity};
 use crate::luck::Purpose;
 use crate::net::{DatagramPort, Listener, Stream};
+use crate::preemption::Preemption;
 use crate::rng::Rng;
 use crate::tasks::Tasks;
 use crate::wall_time::WallTime;
@@ -134,32 +135,10 @@ impl Env {
         self.host.use_cpu(cpu).await;
     }
 
-    /// Returns the scheduling points of one simulated goroutine. `name` is its random stream.
-    pub fn preemption(&self, name: &str) -> Preemption {
-        let rng = self.stream(name, Purpose::Preemption);
-        Preemption { probability: self.host.preemption(), rng }
-    }
-}
-
-/// The longest time that a goroutine keeps a processor while others wait for it (Go 1.7,
-/// `runtime/proc.go`: `forcePreemptNS`).
-const TIME_SLICE: Duration = Duration::from_millis(10);
-
-/// Scheduling points for code that models a Go program.
-///
-/// The Go runtime can interrupt a goroutine between any two instructions, but a future stops only
-/// at an `.await`. Put a point where the modelled program has a race. The engine's probability
-/// decides whether the point sleeps, for at most one time slice.
-pub struct Preemption {
-    probability: f64,
-    rng: Rng,
-}
-
-impl Preemption {
-    /// Sleeps with the engine's probability.
-    pub async fn point(&mut self) {
-        if self.rng.chance(self.probability) {
-            tokio::time::sleep(self.rng.duration(Duration::ZERO..TIME_SLICE)).await;
-        }
+    /// Returns the scheduling points of one simulated goroutine, the `task` of a `client`. Only the
+    /// tasks of one client can race. Both names together select its random stream.
+    pub fn preemption(&self, client: &str, task: &str) -> Preemption {
+        let rng = self.stream(&format!("{client} {task}"), Purpose::Preemption);
+        Preemption::new(self.host.clone(), [client, task], rng)
     }
 }

@@ -106,6 +106,11 @@ pub trait Host: Send + Sync + 'static {
     /// Returns the probability that a [`crate::Preemption::point`] sleeps. 0 on a real machine.
     fn preemption(&self) -> f64;
 
+    /// Returns what a task has to wait for at a scheduling point, if the engine stalls it there.
+    fn stall(&self, _point: SchedulingPoint<'_>) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
+
     /// See [`Env::terminated`](crate::Env::terminated).
     #[doc(hidden)]
     fn terminated(&self) -> BoxFuture<'static, ()> {
@@ -117,4 +122,15 @@ pub trait Host: Send + Sync + 'static {
     fn descriptors_max(&self) -> Option<u64> {
         None
     }
+}
+
+/// A task's visit of a [`crate::Preemption::point`].
+#[derive(Clone, Copy, Debug)]
+pub struct SchedulingPoint<'a> {
+    /// What the task shares its data with, such as `etcd-client endpoints`.
+    pub client: &'a str,
+    /// It is unique within that client.
+    pub task: &'a str,
+    /// The place in the code.
+    pub name: &'static str,
 }

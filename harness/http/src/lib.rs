@@ -1,8 +1,10 @@
-//! Internal to anatomy: HTTP over `harness-env`, with pooled HTTP/1.1, shared HTTP/2 and an accept loop.
+//! Internal to anatomy: HTTP over `harness-env`, with pooled HTTP/1.1, shared HTTP/2, an accept loop and
+//! a load balancer.
 //!
 //! Each program chooses its timeouts, its limits on bodies and its retries of processed requests, because they
 //! model different clients and servers.
 
+pub mod balancer;
 mod dial;
 mod http2;
 mod http2_limits;
@@ -16,4 +18,4 @@ pub use http2::{HealthCheck, SharedConnection};
 pub use http2_limits::Http2Limits;
 pub use peek::{PREFACE, peek, peek_up_to};
 pub use pool::{Connection, Pool};
-pub use serve::{Limits, accept, serve, serve_stream, serve_within};
+pub use serve::{Limits, accept, serve, serve_stream, serve_until, serve_within};

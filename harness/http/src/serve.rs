@@ -84,8 +84,38 @@ pub async fn serve_within<S, F, B, E>(
 {
     let service = erase(service);
     loop {
-        serve_connection(tasks, accept(&*listener).await, limits, service.clone());
+        let stream = accept(&*listener).await;
+        tasks.spawn(serve_any(tasks.executor(), stream, limits, service.clone(), None));
     }
+}
+
+/// As [`serve_within`], until `stop` completes. It then does the same as `Server.Shutdown` in Go: it closes the
+/// listener and the idle connections, sends GOAWAY, and returns when all open requests have ended.
+pub async fn serve_until<S, F, B, E>(
+    tasks: &Tasks,
+    listener: Box<dyn Listener>,
+    limits: Limits,
+    service: S,
+    mut stop: impl Future<Output = ()> + Unpin,
+) where
+    S: Fn(Request<Incoming>) -> F + Send + Sync + 'static,
+    F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    E: Into<BoxError> + 'static,
+{
+    let (service, shutdown) = (erase(service), watch::Sender::new(()));
+    loop {
+        let stream = tokio::select! {
+            biased;
+            () = &mut stop => break,
+            stream = accept(&*listener) => stream,
+        };
+        let notice = Some(shutdown.subscribe());
+        tasks.spawn(serve_any(tasks.executor(), stream, limits, service.clone(), notice));
+    }
+    drop(listener);
+    shutdown.send_replace(());
+    shutdown.closed().await;
 }
 
 /// Waits for the next connection, and outlasts errors.
@@ -115,7 +145,7 @@ where
     B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     E: Into<BoxError> + 'static,
 {
-    serve_any(executor, stream, limits, erase(service))
+    serve_any(executor, stream, limits, erase(service), None)
 }
 
 fn erase<S, F, B, E>(service: S) -> Service
@@ -131,31 +161,48 @@ where
     })
 }
 
-/// Not generic, so that all programs share one compiled server.
-fn serve_connection(tasks: &Tasks, stream: Box<dyn Stream>, limits: Limits, service: Service) {
-    tasks.spawn(serve_any(tasks.executor(), stream, limits, service));
+/// A change tells a connection that its server shuts down. The server waits until each one has dropped it.
+type Notice = Option<watch::Receiver<()>>;
+
+/// Has one item, when the server shuts down. It keeps the notice until it is dropped.
+fn shutdowns(notice: Notice) -> BoxStream<'static, ()> {
+    let Some(notice) = notice else { return stream::pending().boxed() };
+    let next = |mut notice: watch::Receiver<()>| async {
+        notice.changed().await.ok().map(|()| ((), notice))
+    };
+    stream::unfold(notice, next).chain(stream::pending()).boxed()
 }
 
+/// Not generic, so that all programs share one compiled server.
 fn serve_any(
     executor: Executor,
     stream: Box<dyn Stream>,
     limits: Limits,
     service: Service,
+    notice: Notice,
 ) -> BoxFuture<'static, ()> {
+    let mut shutdowns = shutdowns(notice);
     if !limits.accepts_http2 {
-        return Box::pin(serve_http1(stream, limits, service));
+        return Box::pin(serve_http1(stream, limits, service, shutdowns));
     }
     Box::pin(async move {
-        let peeked = match limits.idle_time {
-            Some(limit) => timeout(limit, peek(stream)).await.unwrap_or(Ok(None)),
-            None => peek(stream).await,
+        let peeking = async {
+            match limits.idle_time {
+                Some(limit) => timeout(limit, peek(stream)).await.unwrap_or(Ok(None)),
+                None => peek(stream).await,
+            }
+        };
+        let peeked = tokio::select! {
+            biased;
+            peeked = peeking => peeked,
+            _ = shutdowns.next() => return,
         };
         match peeked {
             // Boxed, so that a connection of HTTP/1.1 does not need its memory.
             Ok(Some((stream, true))) => {
-                serve_http2(executor, stream, limits, service).boxed().await
+                serve_http2(executor, stream, limits, service, shutdowns).boxed().await
             }
-            Ok(Some((stream, false))) => serve_http1(stream, limits, service).await,
+            Ok(Some((stream, false))) => serve_http1(stream, limits, service, shutdowns).await,
             Ok(None) | Err(_) => {}
         }
     })
@@ -166,16 +213,22 @@ fn serve_http1(
     stream: Box<dyn Stream>,
     limits: Limits,
     service: Service,
+    mut shutdowns: BoxStream<'static, ()>,
 ) -> impl Future<Output = ()> {
-    http1::Builder::new()
+    let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.idle_time)
         .max_buf_size(limits.buffer)
         .max_headers(HEADERS_MAX)
         .auto_date_header(false)
         .serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)))
-        .with_upgrades()
-        .map(drop)
+        .with_upgrades();
+    poll_fn(move |cx| {
+        if shutdowns.poll_next_unpin(cx).is_ready() {
+            Pin::new(&mut connection).graceful_shutdown();
+        }
+        connection.poll_unpin(cx).map(drop)
+    })
 }
 
 /// As [`serve_http1`]. Each request runs in a task of `executor`.
@@ -184,6 +237,7 @@ fn serve_http2(
     stream: Box<dyn Stream>,
     limits: Limits,
     service: Service,
+    mut shutdowns: BoxStream<'static, ()>,
 ) -> impl Future<Output = ()> {
     let (service, mut idle_periods) = match limits.idle_time {
         Some(limit) => track_idle_periods(pace(service), limit),
@@ -196,6 +250,9 @@ fn serve_http2(
         builder.serve_connection(TokioIo::new(stream), service_fn(move |request| service(request)));
     let mut is_closing = false;
     poll_fn(move |cx| {
+        if shutdowns.poll_next_unpin(cx).is_ready() {
+            Pin::new(&mut connection).graceful_shutdown();
+        }
         while idle_periods.poll_next_unpin(cx).is_ready() {
             if std::mem::replace(&mut is_closing, true) {
                 // The client has not confirmed the GOAWAY, or does not read the end of a response.

@@ -95,7 +95,7 @@ impl AddrConn {
                         "the etcd client for {} abandons {} after a failed TLS handshake",
                         dialler.name, self.endpoint
                     );
-                    tracing::info!(
+                    tracing::warn!(
                         kind = "etcd-client.endpoint.abandoned",
                         client = %dialler.name,
                         endpoint = %self.endpoint,
@@ -152,7 +152,7 @@ impl AddrConn {
             () = transport.signals.broken.wait() => false,
         };
         // The monitor is a goroutine of its own: until it runs, calls still use this connection.
-        points.point().await;
+        points.point("disconnection").await;
         if goaway {
             self.set(State::Connecting);
             balancer.down(self.endpoint);

@@ -10,6 +10,7 @@ use tonic::{Code, Status};
 use super::Generation;
 use super::addr_conn::MIN_CONNECT_TIMEOUT;
 use super::bidi::Bidi;
+use super::channel::{Failure, failure};
 use super::conn::{self, Conn};
 use super::dialler::{Dialler, Stage};
 use super::error::Error;
@@ -18,7 +19,7 @@ use super::metrics::PoolState;
 use super::options::Options;
 use super::quota::StreamKind;
 use super::retry::{Call, halts};
-use super::transport::Pings;
+use super::transport::{Pings, Transport};
 use super::watch::{self, WatchStream, Watcher};
 
 /// The configuration of a [`Client`].
@@ -243,9 +244,20 @@ impl Client {
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
-        let after = MIN_CONNECT_TIMEOUT;
         let mut points = self.inner.conn.next_points().into();
-        let stage = Stage::default();
+        let call = |transport: Arc<Transport>| async move {
+            conn::unary(&transport, path, request, &mut points).await
+        };
+        self.with_member(endpoint, call).await
+    }
+
+    /// Opens a connection for one call.
+    async fn with_member<A, F: Future<Output = Result<A, Failure>>>(
+        &self,
+        endpoint: SocketAddr,
+        call: impl FnOnce(Arc<Transport>) -> F,
+    ) -> Result<A, Error> {
+        let (after, stage) = (MIN_CONNECT_TIMEOUT, Stage::default());
         let dial = self.inner.conn.dialler().dial(endpoint, self.inner.conn.next_points(), &stage);
         let transport = tokio::time::timeout(after, dial)
             .await
@@ -256,11 +268,30 @@ impl Client {
         // here.
         let answer = tokio::select! {
             biased;
-            answer = conn::unary(&transport, path, request, &mut points) => answer,
-            () = transport.signals.broken.wait() => Err(super::channel::Failure::Lost),
+            answer = call(transport.clone()) => answer,
+            () = transport.signals.broken.wait() => Err(Failure::Lost),
         };
         transport.close();
         answer.map_err(|failure| Error::from_status(&Error::status_of(failure)))
+    }
+
+    /// Returns a backup of one member, as `etcdctl snapshot save` does.
+    ///
+    /// # Errors
+    /// As [`Client::status`].
+    pub async fn snapshot(&self, endpoint: SocketAddr) -> Result<Vec<u8>, Error> {
+        let call = |transport: Arc<Transport>| async move {
+            let path = http::uri::PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
+            let request = tonic::Request::new(pb::SnapshotRequest::default());
+            let codec = tonic_prost::ProstCodec::<_, pb::SnapshotResponse>::default();
+            let response = transport.grpc().server_streaming(request, path, codec).await;
+            let (mut pieces, mut file) = (response.map_err(failure)?.into_inner(), Vec::new());
+            while let Some(piece) = pieces.message().await.map_err(failure)? {
+                file.extend_from_slice(&piece.blob);
+            }
+            Ok(file)
+        };
+        self.with_member(endpoint, call).await
     }
 
     /// Watches keys. Returns after etcd has created the watch, which then survives its connection.

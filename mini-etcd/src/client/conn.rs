@@ -76,7 +76,7 @@ impl Conn {
     /// Records that an endpoint is not dialled again.
     pub fn count_abandoned(&self) {
         if self.abandoned.fetch_add(1, Ordering::Relaxed) + 1 == self.addr_conns.len() {
-            tracing::info!(
+            tracing::warn!(
                 kind = "etcd-client.endpoints.exhausted",
                 client = %self.name(),
                 "the etcd client for {} has abandoned its last endpoint",
@@ -186,7 +186,7 @@ where
         () = transport.signals.closed.wait() => return Err(Failure::Lost),
     };
     // Between the response and CloseStream.
-    points.point().await;
+    points.pass("response", 1).await;
     points.reach(Place::Answered).await;
     drop(stream);
     answer.map(tonic::Response::into_inner).map_err(failure)

@@ -40,7 +40,7 @@ impl Dialler {
 
     /// Returns the client's scheduling points for `what`.
     pub fn points(&self, what: &str) -> Preemption {
-        self.env.preemption(&format!("etcd-client {} {what}", self.name))
+        self.env.preemption(&format!("etcd-client {}", self.name), what)
     }
 
     /// Connects to an endpoint. Boxed, so that the crates of callers do not compile h2 again.

@@ -168,7 +168,7 @@ impl Quota {
                 };
                 let summary =
                     format!("the etcd client for {client} lost its stream quota at {endpoint}");
-                tracing::info!(
+                tracing::warn!(
                     kind = "etcd-client.quota.lost",
                     client = %client,
                     endpoint = %endpoint,

@@ -169,8 +169,8 @@ impl From<Preemption> for Points {
 }
 
 impl Points {
-    pub async fn point(&mut self) {
-        self.preemption.point().await;
+    pub async fn pass(&mut self, name: &'static str, chances: usize) {
+        self.preemption.points(name, chances).await;
     }
 
     /// Waits at a place while the call is held there.

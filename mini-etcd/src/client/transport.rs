@@ -181,15 +181,13 @@ impl Transport {
                 // up to 1.13 can interrupt a goroutine at a function call: on the return from the
                 // receive (where a waiting goroutine is scheduled), in `add`, and in the pool's
                 // `Lock`.
-                for _ in 0..3 {
-                    points.point().await;
-                }
+                points.pass("quota", 3).await;
                 points.reach(Place::Window).await;
                 held.give_back();
                 Some(held)
             }
         };
-        points.point().await;
+        points.pass("opening", 1).await;
         let _writing = tokio::select! {
             biased;
             () = self.signals.closed.wait() => return Err(Failure::Lost),
@@ -324,7 +322,7 @@ async fn control(
     mut points: Preemption,
 ) {
     while let Some(limit) = limits.recv().await {
-        points.point().await;
+        points.point("settings").await;
         let Some(transport) = transport.upgrade() else { return };
         let _writing = transport.writing.lock().await;
         transport.apply_limit(limit);

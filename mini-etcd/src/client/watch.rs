@@ -113,10 +113,7 @@ async fn serve(conn: &Conn, watches: &mut Watches, commands: &mut Commands) -> R
         if stream > 0 {
             // In Go the error passes from the reading goroutine to the main one, which waits for
             // the serving goroutines before it opens a new stream: three handovers.
-            let mut points = conn.next_points();
-            for _ in 0..3 {
-                points.point().await;
-            }
+            conn.next_points().points("resumption", 3).await;
         }
         let Some(mut stream) = open(conn, watches, commands).await? else { break };
         watches.resume(&stream);

@@ -24,7 +24,7 @@ use crate::storage::snap::Saved;
 use crate::storage::{self, Directory, Opened, Storage};
 
 /// The term of the initial entries.
-const INITIAL_TERM: u64 = 1;
+pub(super) const INITIAL_TERM: u64 = 1;
 
 /// A member that is ready to run.
 pub(super) struct Started {
@@ -108,7 +108,7 @@ async fn record(
 }
 
 /// Returns the members, this member's id and the initial entries of a new cluster.
-fn begin(config: &Config) -> Result<(Membership, u64, Vec<Entry>), Error> {
+pub(super) fn begin(config: &Config) -> Result<(Membership, u64, Vec<Entry>), Error> {
     let (members, own) = (config.initial_members(), config.own_endpoint());
     let cluster = Membership::of_urls(members.iter().map(|(_, it)| it.url()), &config.token);
     let is_named = members.iter().any(|(name, it)| *name == config.name && *it == own);

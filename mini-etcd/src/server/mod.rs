@@ -59,6 +59,7 @@ use tokio::sync::mpsc;
 pub use config::{Config, Costs, InitialState};
 pub use error::Error;
 pub use grpc::embedded::{Embedded, EmbeddedWatch};
+pub use restored::restore_backup;
 pub use rpc_error::RpcError;
 
 use crate::storage::{Directory, unsynced};

@@ -9,8 +9,10 @@ use std::path::Path;
 use anatomy_proto::etcdserverpb::{AlarmMember, Member};
 use anatomy_proto::mvccpb::KeyValue;
 use anatomy_proto::raftpb::{ConfChange, ConfState, Entry, EntryType, HardState, SnapshotMetadata};
+use harness_env::Env;
 use prost::Message;
 
+use super::bootstrap;
 use super::config::Config;
 use super::database::{FORMAT_KEY, LeaseRow};
 use super::error::Error;
@@ -53,17 +55,43 @@ pub(super) async fn take_over(directory: &Directory, config: &Config) -> Result<
     let log = Log::of(records).filter(|_| names.len() == 1);
     let log = log.ok_or_else(|| refused(&path, "expected a log without requests"))?;
     let path = snap_dir(data).join("db");
-    let file = read_file(disk, &path).await?;
-    format::check(&path, format_of(&file).unwrap_or(0), format::BACKUP)?;
-    let state = restore(&file, log.members, config).map_err(|what| refused(&path, what))?;
+    install(directory, config, log, &path, &read_file(disk, &path).await?).await?;
+    Ok(true)
+}
+
+/// Creates the data directory of a member of a new cluster from a backup, as `etcdctl snapshot restore` and the first
+/// start do together.
+///
+/// # Errors
+/// The backup is invalid, the directory is in use, or the disk fails.
+pub async fn restore_backup(env: &Env, config: &Config, backup: &[u8]) -> Result<(), Error> {
+    let directory = Directory::lock(env.disk(), &config.data_dir).await?;
+    let (members, member, entries) = bootstrap::begin(config)?;
+    let (identity, last) = (Identity { member, cluster: members.id }, entries.len() as u64);
+    directory.clone().create(identity.clone()).await?;
+    let state = HardState { term: bootstrap::INITIAL_TERM, vote: 0, commit: last };
+    let log = Log { identity, members, last, state };
+    install(&directory, config, log, Path::new("the backup"), backup).await
+}
+
+/// Replaces the log of a directory by a snapshot with the contents of the database file at `path`.
+async fn install(
+    directory: &Directory,
+    config: &Config,
+    log: Log,
+    path: &Path,
+    file: &[u8],
+) -> Result<(), Error> {
+    format::check(path, format_of(file).unwrap_or(0), format::BACKUP)?;
+    let refused = |what| Error::Foreign { path: path.to_owned(), what };
+    let state = restore(file, log.members, config).map_err(refused)?;
 
     let nodes = state.membership.members.keys().copied().collect();
     let conf_state = Some(ConfState { nodes, learners: Vec::new() });
     let metadata = SnapshotMetadata { conf_state, index: log.last, term: log.state.term };
     let mut snapshot = Draft::new(&Head { metadata, base: None, received: false });
     snapshot.append(|bytes| bytes.extend(state.encode()));
-    directory.replace(log.identity, log.state, snapshot).await?;
-    Ok(true)
+    Ok(directory.replace(log.identity, log.state, snapshot).await?)
 }
 
 /// Returns the format version of a backup. Those of etcd and of the first releases have none.

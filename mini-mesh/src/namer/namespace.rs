@@ -134,7 +134,7 @@ impl Namespace {
         let since = failures - health.reported.map_or(0, |(_, failures)| failures);
         health.reported = Some((now, failures));
         drop(health);
-        tracing::info!(
+        tracing::warn!(
             kind = "mesh.namer.failed", namespace = %ns, failures, since,
             meta.null = null_reference(error),
             "k8s failed to list endpoints of {ns}, attempt {failures}: {error}"
@@ -146,7 +146,7 @@ impl Namespace {
     pub(super) fn freeze(&self, error: &(dyn Error + 'static), unwatched: Option<Duration>) {
         self.health.lock().frozen = Some(error.to_string());
         let ns = &self.name;
-        tracing::info!(
+        tracing::warn!(
             kind = "mesh.namer.frozen", namespace = %ns, meta.null = null_reference(error),
             meta.unwatched = unwatched.map(|time| time.as_secs_f64()),
             "the mesh's cache of namespace {ns} is stale from now on (linkerd logs nothing): \

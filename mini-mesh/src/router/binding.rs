@@ -7,6 +7,7 @@ use harness_env::{Env, Lock};
 use tokio::time::Instant;
 
 use crate::balance::{Endpoint, Node, P2c, RetryBudget};
+use crate::config::Retries;
 use crate::dtab::Path;
 use crate::namer::Service;
 
@@ -29,14 +30,14 @@ struct Balancer {
 
 impl Binding {
     /// Returns a binding of `path` to the port `port` of its service, without endpoints.
-    pub fn new(env: &Env, path: &Path, port: &str) -> Self {
+    pub fn new(env: &Env, path: &Path, port: &str, retries: Retries) -> Self {
         let p2c = P2c::new(env.rng(&format!("mesh.balance{path}")));
         Binding {
             env: env.clone(),
             path: path.clone(),
             port: port.to_owned(),
             balancer: Lock::new(Balancer { service: None, p2c }),
-            budget: Arc::new(Lock::new(RetryBudget::new(Instant::now()))),
+            budget: Arc::new(Lock::new(RetryBudget::new(Instant::now(), retries))),
             is_budget_shared: false,
         }
     }

@@ -26,7 +26,7 @@ use crate::balance::{Failure, RetryBudget};
 use crate::dtab::{Dtab, Path};
 use crate::namer::namespace::{Namespace, Resolution};
 use crate::namer::{Namer, Service};
-use crate::{Config, Version};
+use crate::{Config, Retries, Version};
 
 /// Limit on resolving a service and connecting to it (linkerd's `bindingTimeoutMs` default).
 pub const BINDING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,6 +60,7 @@ pub struct Router {
     bindings: Lock<BindingCache<Binding>>,
     /// The retry budget of all services, in 0.9.1.
     budget: Option<Arc<Lock<RetryBudget>>>,
+    retries: Retries,
 }
 
 impl Router {
@@ -71,7 +72,8 @@ impl Router {
             namer: Namer::new(env, config.apiserver, config.token.clone(), config.version),
             bindings: Lock::default(),
             budget: (config.version == Version::V0_9_1)
-                .then(|| Arc::new(Lock::new(RetryBudget::new(Instant::now())))),
+                .then(|| Arc::new(Lock::new(RetryBudget::new(Instant::now(), config.retries)))),
+            retries: config.retries,
         }
     }
 
@@ -121,7 +123,7 @@ impl Router {
         let mut service = bind(&namespace, path, &target.service).await?.ok_or_else(no_hosts)?;
 
         let make = || {
-            let binding = Binding::new(&self.env, path, &target.port);
+            let binding = Binding::new(&self.env, path, &target.port, self.retries);
             match &self.budget {
                 Some(budget) => binding.with_budget(budget.clone()),
                 None => binding,

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 
 /// What the fragments of a page take for granted. `any()` has every type, and `it/stubs.rs` has the missing crates.
-const CONTEXTS: [(&str, &str); 9] = [
+const CONTEXTS: [(&str, &str); 10] = [
     (
         "README.md",
         "use anatomy_cluster::{Chaos, Postgres, Program};
@@ -18,6 +18,10 @@ const CONTEXTS: [(&str, &str); 9] = [
         "docs/control-plane/mini-apiserver.md",
         "let listener = any();
          let stop = std::future::pending::<()>();",
+    ),
+    (
+        "docs/library/debugging.md",
+        "async fn test(_: anatomy_cluster::Sim) -> anatomy_cluster::Result { any() }",
     ),
     ("docs/library/grpc.md", "use anatomy_cluster::Chaos;"),
     ("docs/library/images.md", "use anatomy_cluster::{Chaos, Program};"),

@@ -21,6 +21,8 @@ pub fn sim() -> Builder {
         kubernetes: None,
         #[cfg(feature = "mesh")]
         mesh: None,
+        #[cfg(feature = "mesh")]
+        retries: mini_mesh::Retries::DEFAULT,
     }
 }
 
@@ -35,6 +37,8 @@ pub struct Builder {
     pub(super) kubernetes: Option<crate::servers::kubernetes::cluster::Settings>,
     #[cfg(feature = "mesh")]
     pub(super) mesh: Option<mini_mesh::Version>,
+    #[cfg(feature = "mesh")]
+    pub(super) retries: mini_mesh::Retries,
 }
 
 impl Builder {
@@ -77,7 +81,8 @@ impl Builder {
     }
 
     /// Sets the probability that a goroutine of the [modelled etcd client](crate::etcd::client) is
-    /// preempted at a point where the real client has a race. The default is 0.
+    /// preempted at a point where the real client has a race. The default is 0. A [search](Self::search) also tries
+    /// other probabilities, up to 0.5.
     ///
     /// # Panics
     /// If the probability is not between 0 and 1.

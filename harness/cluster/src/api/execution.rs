@@ -26,11 +26,13 @@ use crate::hosts::waits::{describe_dead_connections, describe_waits};
 use crate::model::error::Result;
 use crate::model::naming::{TEST_HOST, process_label, spare_addresses, spare_host};
 use crate::model::outcome::{Failure, Reason, Run, Transcript};
+use crate::model::steps::{Step, Steps};
 use crate::model::wording::Phrase;
 use crate::runner::settings::number_from_env;
 use crate::runner::stall::stall_handler;
 use crate::runner::terminal::{print_uncaptured, print_warnings};
 use crate::search::injector::injector;
+use crate::search::injector::scribe::scribe;
 use crate::search::shared::trace::Execution;
 #[cfg(feature = "kubernetes")]
 use crate::servers::kubernetes::diagnosis;
@@ -40,10 +42,11 @@ use crate::state::directory::Directory;
 use crate::state::observer::observer;
 use crate::state::report::{Shown, fail, report};
 use crate::state::timeline::{Length, timeline};
-use crate::state::{self, config, secrets, world};
+use crate::state::{self, config, secrets, server_warnings, world};
 use harness_wire::hide;
 
-const START_TIMEOUT: Duration = Duration::from_mins(2);
+/// The first election of etcd can take 100 s.
+const START_TIMEOUT: Duration = Duration::from_mins(5);
 const LOGS_BEFORE_A_FAULT: usize = 3;
 
 /// Starts a test. Without its type, all tests share the code that runs them, which would be most of a test binary.
@@ -120,6 +123,11 @@ impl Builder {
             }
             let mut transcript = transcribe(replay.clone());
             let failure = units().refused_call().map(Reason::from).or(report().failure());
+            if let Some((steps, failure)) = transcript.steps.all.as_mut().zip(failure.as_ref()) {
+                let text =
+                    format!("failure: {}", failure.message.lines().next().unwrap_or_default());
+                steps.push(Step { at: world.now(), host: TEST_HOST.to_owned(), text, checksum: 0 });
+            }
             if let Some(directory) =
                 artifacts.filter(|_| failure.is_some() || self.config.detail.is_replay)
             {
@@ -128,6 +136,7 @@ impl Builder {
                 transcript.artifacts = Some(line);
             }
             let mut trace = injector().map_or_default(|injector| injector.take_trace());
+            trace.transcribed = scribe().map_or_default(|scribe| scribe.finish());
             trace.observed = transcript.observed.clone();
             trace.leak = harness_sim::posix::footprint::describe(|path| directory.owns(path));
             // The simulator has to outlive the state.
@@ -135,9 +144,9 @@ impl Builder {
             let result = failure.map_or(Ok(()), Err);
             Execution { result, digest: Digest::default(), transcript, trace }
         };
-        harness_sim::run_then(self.simulator_config(seed, &replay), director, |report| Execution {
-            digest: report.digest,
-            ..report.result
+        harness_sim::run_then(self.simulator_config(seed, &replay), director, |mut report| {
+            report.result.transcript.steps.digest = report.digest.to_string();
+            Execution { digest: report.digest, ..report.result }
         })
     }
 
@@ -151,7 +160,7 @@ impl Builder {
     fn simulator_config(&self, seed: u64, replay: &str) -> harness_sim::Config {
         let own = &self.config;
         let config = harness_sim::Config::new(seed)
-            .preemption(own.preemption)
+            .preemption(own.preemption())
             .simulate_libc(own.simulates_os)
             .epoch(own.start())
             .separate_pods()
@@ -173,6 +182,11 @@ impl Builder {
             fail(message.to_owned());
         });
         let start = async {
+            if config().levels.is_empty()
+                && config().schedule.as_ref().is_some_and(|it| !it.levels.is_empty())
+            {
+                return Err("this schedule has levels, so pass it to its study's `replay`".into());
+            }
             start_test_process(real_files()).await?;
             self.start_servers().await
         };
@@ -240,7 +254,11 @@ fn transcribe(replay: String) -> Transcript {
     let lines = report().lines().into_iter().filter(|line| line.shown == Shown::Always);
     let snapshot = lines.map(|line| line.text + "\n").collect();
 
-    let mut details = observer().input_lines() + &timeline().render(Length::OneScreen);
+    let mut details = observer().input_lines();
+    if config().detail.has_report {
+        details += &server_warnings::describe(&world().server_warnings());
+    }
+    details += &timeline().render(Length::OneScreen);
     if report().failure().is_some()
         && let waits = describe_dead_connections()
         && !waits.is_empty()
@@ -265,7 +283,13 @@ fn transcribe(replay: String) -> Transcript {
         }
     }
     let secrets = secrets().borrow().clone();
+    let host_of = |process| units().of(process).map_or(TEST_HOST.to_owned(), |it| it.host.clone());
+    let steps = match config().detail.has_steps {
+        true => Steps { secrets: secrets.clone(), ..timeline().steps(host_of) },
+        false => Steps::default(),
+    };
     Transcript {
+        steps,
         snapshot,
         timeline: secrets.mask(&details),
         warnings: report().warnings().iter().map(|it| secrets.mask(it)).collect(),

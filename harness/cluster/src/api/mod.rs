@@ -16,6 +16,7 @@ mod search;
 mod seeds;
 mod servers;
 pub(crate) mod sim;
+pub(crate) mod study;
 #[cfg(feature = "programs")]
 pub(crate) mod suite;
 mod wiring;

@@ -15,11 +15,11 @@ use crate::model::config::{Config, Detail};
 use crate::model::error::Result;
 use crate::model::outcome::Failure;
 use crate::runner::settings::number_from_env;
-use crate::search::driver;
 use crate::search::driver::isolation::Subject;
 use crate::search::driver::replay::{Replay, parse};
 use crate::search::driver::summary::Search;
 use crate::search::driver::trial::Trial;
+use crate::search::driver::{self, Job};
 use crate::search::shared::origin::Order;
 
 /// # Fault search
@@ -46,7 +46,8 @@ impl Builder {
     /// After a baseline without those faults, it gives each distinct statement, request and file a crash, a lost reply
     /// and a held message. It follows up runs that reach new ones with further faults. Then come other kinds and
     /// durations, pairs and triples, the repeated calls, and random schedules with other seeds.
-    /// Some runs also split socket reads, and make tasks yield at tokio's locks. If the test draws inputs, the
+    /// Some runs also split socket reads, make tasks yield at tokio's locks, and [preempt](Self::preemption) simulated clients.
+    /// If the test draws inputs, the
     /// faults are spread over many of them.
     ///
     /// Each run gets its own process, so statics do not leak between runs. For that, the test binary is
@@ -60,7 +61,7 @@ impl Builder {
     /// message has the minimal schedule, and ends with the command that replays it.
     #[track_caller]
     pub fn search<T: Send>(&self, test: impl AsyncFn(Sim) -> Result<T> + Sync) -> Search {
-        or_panic(self.search_with(true, &|| test(Sim).boxed_local()))
+        or_panic(self.search_with(Job::Search, true, &|| test(Sim).boxed_local()))
     }
 
     /// Like [`search`](Self::search), for a test that expects a failure.
@@ -73,17 +74,35 @@ impl Builder {
         &self,
         test: impl AsyncFn(Sim) -> Result<T> + Sync,
     ) -> Result<Search, Failure> {
-        self.search_with(false, &|| test(Sim).boxed_local())
+        self.search_with(Job::Search, false, &|| test(Sim).boxed_local())
+    }
+
+    /// Removes every fault from a failing schedule that its failure does not need, and shortens the others. Use it for
+    /// the [schedule](Failure::schedule) of a failure under random chaos.
+    ///
+    /// # Panics
+    /// If the text is not a schedule, or the test passes with it.
+    #[track_caller]
+    pub fn shrink<T: Send>(
+        &self,
+        schedule: &str,
+        test: impl AsyncFn(Sim) -> Result<T> + Sync,
+    ) -> Failure {
+        let pinned = self.clone().schedule(schedule);
+        let result = pinned.search_with(Job::Shrink, false, &|| test(Sim).boxed_local());
+        result.expect_err("there is nothing to shrink, because the test passes with this schedule")
     }
 
     /// With `is_loud`, it prints a failure before it shrinks it.
     #[track_caller]
-    fn search_with<T: Send>(&self, is_loud: bool, test: Test<'_, T>) -> Result<Search, Failure> {
+    fn search_with<T: Send>(
+        &self,
+        job: Job,
+        is_loud: bool,
+        test: Test<'_, T>,
+    ) -> Result<Search, Failure> {
         let replay = Replay::new();
-        let mut search = self.clone();
-        if let Some(budget) = number_from_env("ANATOMY_SCHEDULES") {
-            search.config.budget = NonZero::get(budget);
-        }
+        let search = self.clone().with_requested_budget();
         let run = |order: &Order| search.run_order(order, replay.command(&order.schedule), test);
         // The driver is not generic, so that each test does not compile it again.
         let subject = Subject {
@@ -93,7 +112,7 @@ impl Builder {
             depends_on_chance: chance::has_read(),
             replay: is_loud.then_some(&replay),
         };
-        driver::search(&search.config, &subject, &replay)
+        driver::search(&search.config, &subject, &replay, job)
     }
 
     /// Sets the number of runs in a [search](Self::search), not counting those that shrink a failure.
@@ -171,7 +190,19 @@ impl Builder {
         driver::command::search(&self.config, &subject, (workspace, options), front)
     }
 
-    fn run_order<T: Send>(&self, order: &Order, replay: String, test: Test<'_, T>) -> Trial {
+    #[track_caller]
+    pub(super) fn with_requested_budget(mut self) -> Self {
+        self.config.budget =
+            number_from_env("ANATOMY_SCHEDULES").map_or(self.config.budget, NonZero::get);
+        self
+    }
+
+    pub(super) fn run_order<T: Send>(
+        &self,
+        order: &Order,
+        replay: String,
+        test: Test<'_, T>,
+    ) -> Trial {
         let Order { schedule, detail, guidance } = order.clone();
         let seed = schedule.seed.unwrap_or(self.config.seed);
         let mut builder = self.clone();
@@ -180,7 +211,7 @@ impl Builder {
     }
 
     /// Initialises the simulated servers' statics, so that each forked run need not.
-    fn warm_up(&self) {
+    pub(super) fn warm_up(&self) {
         #[cfg(feature = "programs")]
         harness_programs::warm_up();
         let mut builder = self.clone();

@@ -21,7 +21,8 @@ use crate::hosts::user_code::{UserCode, user_code};
 use crate::hosts::variables::Variables;
 use crate::model::config::Config;
 use crate::model::naming::TEST_HOST;
-use crate::search::injector::{Injector, injector};
+use crate::search::injector::scribe::Scribe;
+use crate::search::injector::{Injector, injector, tasks};
 use crate::search::shared::origin::{self, Order};
 #[cfg(feature = "programs")]
 use crate::servers::programs::assertions::ProgramAssertions;
@@ -66,7 +67,13 @@ pub(super) fn enter(world: World, config: &Config, hosts: Vec<String>, directory
     programs().attend.set(Some(crate::search::injector::stalls::attend));
     #[cfg(feature = "programs")]
     state::add(ProgramAssertions::default());
-    if config.detail.has_report || config.schedule.is_some() {
+    if config.schedule.is_some() {
+        world.on_scheduling_point(tasks::visit);
+    } else if config.detail.has_points {
+        state::add(Scribe::default());
+        random_chaos().witness.get_or_init(|| state::get::<Scribe>());
+    }
+    if config.detail.has_report || config.detail.has_points || config.schedule.is_some() {
         observe_io();
     }
 }

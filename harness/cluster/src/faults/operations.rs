@@ -8,8 +8,8 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use crate::model::error::Result;
-use crate::state;
 use crate::state::report::{Effect, Shown, fail, report};
+use crate::state::{self, config};
 
 #[derive(Default)]
 pub(crate) struct Operations {
@@ -53,9 +53,17 @@ impl Operations {
         assert!(is_new, "two operations are called {name:?}");
         self.queue.get_or_init(start_runner);
         let (has_ended, receiver) = watch::channel(false);
-        self.waiting.borrow_mut().push(Work { name: name.to_owned(), main, has_ended });
+        if config().schedule.as_ref().is_some_and(|it| it.skipped.contains(name)) {
+            has_ended.send_replace(true);
+        } else {
+            self.waiting.borrow_mut().push(Work { name: name.to_owned(), main, has_ended });
+        }
         let operation = Operation { name: name.to_owned(), has_ended: receiver };
         self.all.borrow_mut().push_mut(operation).clone()
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.all.borrow().iter().map(|operation| operation.name.clone()).collect()
     }
 
     /// Returns the names of those that have not begun.

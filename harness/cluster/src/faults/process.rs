@@ -59,13 +59,23 @@ pub(crate) fn terminate(
     units.iter().for_each(|unit| unit.is_stopping.set(true));
     units.retain(|unit| unit.process().is_alive());
     report().log(shown, format!("terminate {target}"), Effect::Known(!units.is_empty()));
-    let stops = join_all(units.iter().map(|unit| stop_gracefully(unit.process(), grace)));
+    let stops =
+        join_all(units.iter().map(|unit| stop_gracefully(unit.process(), grace, Stopper::Test)));
     let stops = stops.map(drop).boxed().shared();
     world().spawn(stops.clone());
     stops
 }
 
-pub(crate) fn request_stop(process: &Process) {
+/// Who asks a process to stop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stopper {
+    Test,
+    /// That is routine in a rollout, so a later failure mostly has nothing to do with it.
+    #[cfg(feature = "kubernetes")]
+    Kubelet,
+}
+
+pub(crate) fn request_stop(process: &Process, by: Stopper) {
     let runs_user_code = process.is_alive() && user_code().runs_in(process.id);
     world().terminate(process);
     if runs_user_code && !process.is_alive() {
@@ -74,7 +84,9 @@ pub(crate) fn request_stop(process: &Process) {
             "{label} is killed at once, because it does not await `Env::terminated`. \
              `tokio::signal` receives `SIGTERM` only in a `Program::function`"
         );
-        report().add_caveat(format!("Before that, {text}."));
+        if by == Stopper::Test || user_code().has_signal_handler.get() {
+            report().add_caveat(format!("Before that, {text}."));
+        }
         // tokio installs its handler only once, so later users of the signal are invisible.
         if user_code().has_signal_handler.get() {
             report().warn(text);
@@ -84,8 +96,12 @@ pub(crate) fn request_stop(process: &Process) {
     }
 }
 
-pub(crate) fn stop_gracefully(process: Process, grace: Duration) -> impl Future<Output = ()> {
-    request_stop(&process);
+pub(crate) fn stop_gracefully(
+    process: Process,
+    grace: Duration,
+    by: Stopper,
+) -> impl Future<Output = ()> {
+    request_stop(&process, by);
     async move {
         _ = timeout(grace, process.exited()).await;
         world().kill(&process);
@@ -168,22 +184,20 @@ pub(super) fn pause_for_a_while(shown: Shown, target: Target) -> Undo {
 }
 
 /// The undoing does not repeat the programs that had finished.
-pub(super) fn power_off_for_a_while(shown: Shown, host: String) -> Undo {
-    let target = Target::from(&host);
+pub(super) fn power_off_for_a_while(shown: Shown, target: Target) -> Undo {
     let mut interrupted = target.units();
     interrupted.retain(|unit| !unit.has_finished());
-    let had_power = world().has_power(&host);
+    let mut hosts = target.hosts();
+    hosts.retain(|host| world().has_power(host));
     power_off(shown, &target);
     Box::new(move || {
-        let is_restored = had_power && !world().has_power(&host);
-        report().log(shown, format!("power on {host}"), Effect::Known(is_restored));
-        if is_restored {
-            world().power_on(&host);
-            let mut added = target.units();
-            added.retain(|unit| unit.process().exit() == Some(Exit::PowerLost));
-            for unit in interrupted.iter().chain(&added) {
-                units().relaunch(unit);
-            }
+        hosts.retain(|host| !world().has_power(host));
+        report().log(shown, format!("power on {target}"), Effect::Known(!hosts.is_empty()));
+        hosts.iter().for_each(|host| world().power_on(host));
+        let mut added = target.units();
+        added.retain(|unit| unit.process().exit() == Some(Exit::PowerLost));
+        for unit in interrupted.iter().chain(&added).filter(|unit| hosts.contains(&unit.host)) {
+            units().relaunch(unit);
         }
     })
 }

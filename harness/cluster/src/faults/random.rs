@@ -3,7 +3,7 @@
 //! Most tests take milliseconds, so the first fault does not wait for a gap. It starts at once, or at one of the
 //! target's calls.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -34,8 +34,17 @@ const IMMEDIATE: f64 = 0.2;
 const SHORT: Range<Duration> = Duration::from_millis(100)..Duration::from_secs(5);
 const LONG: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(45);
 
+/// Learns what random chaos sees and does.
+pub(crate) trait Witness {
+    fn on_call(&self, transfer: &Transfer);
+    /// Returns what has to be called at the end of the fault.
+    fn on_fault(self: Rc<Self>, victim: &Victim, injection: &Injection) -> Undo;
+    fn on_operation(&self, name: &str);
+}
+
 #[derive(Default)]
 pub(crate) struct RandomChaos {
+    pub witness: OnceCell<Rc<dyn Witness>>,
     /// The number of `chaos` calls so far, which keys their random streams.
     calls: Cell<u64>,
     waiters: RefCell<Vec<Waiter>>,
@@ -84,6 +93,11 @@ impl RandomChaos {
         let (name, mut rng) = (name.to_owned(), world().rng(&format!("operation {name}")));
         world().spawn(SendWrapper::new(async move {
             wait_for_first(None, &Target::all_hosts(), &mut rng).await;
+            if let Some(witness) = random_chaos().witness.get()
+                && operations().waiting().contains(&name)
+            {
+                witness.on_operation(&name);
+            }
             operations().begin(&name);
         }));
     }
@@ -130,13 +144,14 @@ impl RandomChaos {
             !waiter.sender.is_closed() && waiter.chaos.is_none_or(|chaos| faults().lasts(chaos))
         };
         self.waiters.borrow_mut().retain(is_waiting);
-        if !self.waiters.borrow().is_empty() {
+        if !self.waiters.borrow().is_empty() || self.witness.get().is_some() {
             self.offer(transfer);
             transfer.streams().for_each(|stream| self.offer(&stream));
         }
     }
 
     fn offer(&self, transfer: &Transfer) {
+        self.witness.get().inspect(|witness| witness.on_call(transfer));
         let (event, message) = (&transfer.event, Sent::of(transfer));
         let is_due = |waiter: &mut Waiter| {
             let is_victim = |process| Victim::of_process(&waiter.programs, process).is_some();
@@ -212,7 +227,10 @@ async fn inject(
     let begin = move |trigger: Trigger| {
         (injection.request, injection.message) = (trigger.request, trigger.message);
         random_chaos().injected.borrow_mut().push(report().next_entry());
-        undo.set(Some(victim.inject(injection)));
+        let witness = random_chaos().witness.get().cloned();
+        let noted = witness.map(|witness| witness.on_fault(&victim, &injection));
+        let end = victim.inject(injection);
+        undo.set(Some(Box::new(move || noted.into_iter().chain([end]).for_each(|undo| undo()))));
         report().mark_effective(chaos);
     };
     let wait = |need| next_call(Some(chaos), programs, need, 0, GAP.end);

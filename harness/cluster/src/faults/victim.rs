@@ -1,4 +1,4 @@
-//! Injects one fault of chaos into one host, program or pod.
+//! Injects one fault of chaos into one host, program, pod or zone.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,9 +30,11 @@ const SHOWN: Shown = Shown::OnFailure;
 /// The part of a target that one fault hits.
 #[derive(Clone)]
 pub(crate) struct Victim {
+    /// For a zone, its first host.
     pub host: String,
     pub programs: Target,
     pub is_pod: bool,
+    pub is_zone: bool,
 }
 
 /// A request that is on its way or being handled.
@@ -79,7 +81,11 @@ impl Victim {
         if target.covers_host(&unit.host) {
             return Victim::host(&unit.host);
         }
-        Victim { host: unit.host.clone(), programs: Target::of(unit), is_pod: unit.pod.is_some() }
+        Victim {
+            programs: Target::of(unit),
+            is_pod: unit.pod.is_some(),
+            ..Victim::host(&unit.host)
+        }
     }
 
     /// Returns the victim that contains a process, if `target` covers it.
@@ -91,7 +97,17 @@ impl Victim {
     }
 
     fn host(host: &str) -> Self {
-        Victim { host: host.to_owned(), programs: host.into(), is_pod: false }
+        Victim { host: host.to_owned(), programs: host.into(), is_pod: false, is_zone: false }
+    }
+
+    pub fn zone(zone: Target) -> Self {
+        let first = Victim::host(&zone.hosts()[0]);
+        Victim { programs: zone, is_zone: true, ..first }
+    }
+
+    /// Returns what a power loss applies to.
+    fn machines(&self) -> Target {
+        if self.is_zone { self.programs.clone() } else { Target::from(&self.host) }
     }
 
     /// Returns the victims on one of the target's hosts.
@@ -111,12 +127,14 @@ impl Victim {
 
     /// Returns what a network fault applies to.
     pub fn network(&self) -> Target {
-        if self.is_pod { self.programs.clone() } else { Target::from(&self.host) }
+        if self.is_pod { self.programs.clone() } else { self.machines() }
     }
 
     pub fn inject(self, injection: Injection) -> Undo {
         timeline().mark_fault();
-        let lasting = Lasting::begin(Some(world().ip(&self.host)));
+        let lasting = Vec::from_iter(
+            self.machines().hosts().iter().map(|it| Lasting::begin(Some(world().ip(it)))),
+        );
         let undo = self.begin(injection);
         Box::new(move || {
             drop(lasting);
@@ -129,7 +147,7 @@ impl Victim {
             injection;
         let name = || peer.clone().expect("its action has a peer");
         let peer = || Target::from(name());
-        let own = self.network();
+        let (own, machines) = (self.network(), self.machines());
         let Victim { host, programs, .. } = self;
         let fault = match action {
             Action::Kill => return process::kill_for_a_while(SHOWN, programs),
@@ -137,7 +155,7 @@ impl Victim {
                 return process::terminate_for_a_while(SHOWN, programs, process::GRACE);
             }
             Action::Pause => return process::pause_for_a_while(SHOWN, programs),
-            Action::PowerOff => return process::power_off_for_a_while(SHOWN, host),
+            Action::PowerOff => return process::power_off_for_a_while(SHOWN, machines),
             Action::Stall => return stall(&programs, is_over.expect("it starts at a point")),
             Action::Move => return process::move_for_a_while(SHOWN, programs, &host),
             Action::FailOver => {

@@ -8,6 +8,7 @@ use super::machines::machines;
 use super::services::services;
 use super::unit::Unit;
 use super::units::units;
+use crate::model::schedule::ZONE;
 use crate::state::world;
 
 /// What a fault applies to. It converts from:
@@ -37,7 +38,7 @@ enum Part {
 
 /// Selects every host in an availability zone.
 pub fn zone(name: &str) -> Target {
-    Target { parts: vec![Part::Zone(name.to_owned())], label: format!("zone {name}") }
+    Target { parts: vec![Part::Zone(name.to_owned())], label: format!("{ZONE}{name}") }
 }
 
 /// Returns every name that a target may contain.
@@ -89,6 +90,19 @@ impl Target {
         let mut hosts = machines().names();
         hosts.retain(|host| self.covers_host(host) || units.iter().any(|unit| unit.host == *host));
         hosts
+    }
+
+    /// Returns the zones that can fail as a whole: those that it names, and those of which it has every host besides
+    /// a host elsewhere. A zone with one host is no more than that host.
+    pub(crate) fn whole_zones(&self) -> Vec<Target> {
+        let own = self.hosts();
+        let is_whole = |name: &String| {
+            let hosts = zone(name).hosts();
+            let is_meant = self.parts.contains(&Part::Zone(name.clone()))
+                || own.iter().any(|host| ![name.as_str(), ""].contains(&&*world().zone(host)));
+            hosts.len() > 1 && is_meant && hosts.iter().all(|host| own.contains(host))
+        };
+        machines().zones().into_iter().filter(is_whole).map(|name| zone(&name)).collect()
     }
 
     pub(crate) fn units(&self) -> Vec<Rc<Unit>> {

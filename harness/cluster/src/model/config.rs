@@ -1,7 +1,10 @@
 //! The settings of a run, apart from its servers. [`Builder`](crate::Builder) documents them.
 
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::WallTime;
@@ -41,6 +44,8 @@ pub(crate) struct Config {
     pub wording: &'static dyn Wording,
     /// Those that are known before a run.
     pub secrets: Secrets,
+    /// The level of each factor, in a study.
+    pub levels: BTreeMap<String, Arc<dyn Any + Send + Sync>>,
 }
 
 impl Default for Config {
@@ -65,6 +70,7 @@ impl Default for Config {
             artifacts: None,
             wording: &Library,
             secrets: Secrets::default(),
+            levels: BTreeMap::new(),
         }
     }
 }
@@ -82,6 +88,11 @@ impl Config {
         })
     }
 
+    pub fn preemption(&self) -> f64 {
+        let percent = self.schedule.as_ref().and_then(|schedule| schedule.preemption);
+        percent.map_or(self.preemption, |percent| f64::from(percent) / 100.0)
+    }
+
     /// Returns whether real programs start in the way that stalls need.
     #[cfg(feature = "programs")]
     pub fn watches_threads(&self) -> bool {
@@ -92,16 +103,20 @@ impl Config {
 /// What a run records besides its result. None of it changes the run.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Detail {
-    /// The points for further faults.
+    /// The points for further faults. Under random chaos, the schedule of its faults.
     pub has_points: bool,
     /// The messages for a report, and the artifacts of a failure.
     pub has_report: bool,
     /// Whether it writes artifacts even if it passes.
     pub is_replay: bool,
+    /// The steps by which it can be compared with another run.
+    pub has_steps: bool,
 }
 
 impl Detail {
-    pub const RESULT: Detail = Detail { has_points: false, has_report: false, is_replay: false };
+    pub const RESULT: Detail =
+        Detail { has_points: false, has_report: false, is_replay: false, has_steps: false };
     pub const POINTS: Detail = Detail { has_points: true, ..Detail::RESULT };
     pub const REPORT: Detail = Detail { has_report: true, ..Detail::RESULT };
+    pub const STEPS: Detail = Detail { has_steps: true, ..Detail::REPORT };
 }

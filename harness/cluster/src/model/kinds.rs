@@ -188,7 +188,8 @@ kinds! {
         Cancel "cancel" ERROR,
         EndSession "end the session at" ERROR,
     }
-    /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. Only a
+    /// Stops one thread of a real program at a lock, an atomic or a system call, while its other threads go on. It
+    /// also stops a task of a simulated client at one of its [scheduling points](crate::Builder::preemption). Only a
     /// [search](crate::Builder::search) injects it.
     Stall "stall" { Stall "stall a thread of" SUDDEN }
     /// Shuts an HTTP/2 or gRPC connection down gracefully, before, during or after a call, as a server or a proxy does

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::observed::Observed;
 use super::schedule::Schedule;
+use super::steps::{Diff, Steps};
 use harness_wire::Secrets;
 
 /// A run that passed.
@@ -28,6 +29,30 @@ impl<T> Run<T> {
     /// Returns what the test used that is not simulated faithfully. Warnings are also printed.
     pub fn warnings(&self) -> &[String] {
         &self.transcript.warnings
+    }
+
+    /// Returns the first fault, note, message or log line in which another run differs from this one. The other run
+    /// can be a [`Failure`]. Runs with different seeds part at once, so compare two of the same seed.
+    ///
+    /// # Panics
+    /// If one of them is from a search, or from a sweep after its first 100 seeds. Those keep no events, so
+    /// [run](crate::Builder::run) their seed or schedule again.
+    #[track_caller]
+    pub fn diff(&self, other: &impl AsRef<Steps>) -> Diff {
+        let diff = self.transcript.steps.diff(other.as_ref());
+        diff.expect("a run has not kept its events; repeat its seed or schedule with `try_run`")
+    }
+}
+
+impl<T> AsRef<Steps> for Run<T> {
+    fn as_ref(&self) -> &Steps {
+        &self.transcript.steps
+    }
+}
+
+impl AsRef<Steps> for Failure {
+    fn as_ref(&self) -> &Steps {
+        &self.steps
     }
 }
 
@@ -63,6 +88,9 @@ pub struct Failure {
     pub(crate) schedule: Box<Schedule>,
     pub(crate) details: String,
     pub(crate) others: Vec<Failure>,
+    pub(crate) steps: Box<Steps>,
+    /// Whether random chaos has injected its faults.
+    pub(crate) is_random: bool,
 }
 
 impl Failure {
@@ -73,11 +101,14 @@ impl Failure {
             schedule: Box::default(),
             details: transcript.details(),
             others: Vec::new(),
+            steps: Box::new(transcript.steps.clone()),
+            is_random: transcript.has_chaos_effect == Some(true),
         }
     }
 
-    /// Returns the minimal schedule that a [search](crate::Builder::search) found. For other
-    /// failures, it has no faults.
+    /// Returns the minimal schedule that a [search](crate::Builder::search) found. Under random
+    /// [chaos](crate::Sim::chaos), it has the faults of the seed, if a run with them has failed too. You can pin
+    /// or [shrink](crate::Builder::shrink) it. For other failures, it has no faults.
     pub fn schedule(&self) -> &Schedule {
         &self.schedule
     }
@@ -135,6 +166,7 @@ pub(crate) struct Transcript {
     /// Whether a fault of random chaos has had an effect. `None` without random chaos.
     pub has_chaos_effect: Option<bool>,
     pub observed: Observed,
+    pub steps: Steps,
     /// The other texts lack them already.
     pub secrets: Secrets,
     /// A line that says where the artifacts are.
@@ -160,7 +192,14 @@ impl Drop for Transcript {
 
 /// Returns the message of a test that depends on something that is not simulated. `reason` has a remedy.
 pub(crate) fn inconclusive(reason: &str) -> String {
-    format!("inconclusive: {reason}")
+    format!("{INCONCLUSIVE}{reason}")
+}
+
+const INCONCLUSIVE: &str = "inconclusive: ";
+
+/// Such a failure ends a test like any other, but a study must not count it.
+pub(crate) fn is_inconclusive(message: &str) -> bool {
+    message.starts_with(INCONCLUSIVE)
 }
 
 /// Says how the notes of a second run differ.
@@ -172,9 +211,14 @@ pub(crate) fn different_notes(first: &str, second: &str) -> String {
     }
 }
 
-pub(crate) fn not_deterministic(difference: &str, shares_memory: bool) -> String {
+pub(crate) fn not_deterministic(
+    difference: &str,
+    diff: Option<Diff>,
+    shares_memory: bool,
+) -> String {
+    let place = diff.filter(|it| !it.is_empty()).map_or(" ".to_owned(), |it| format!("\n{it}\n"));
     let mut text = format!(
-        "the test is not deterministic: a second run of this seed had {difference}. Look for:"
+        "the test is not deterministic: a second run of this seed had {difference}.{place}Look for:"
     );
     if shares_memory {
         text += "\n  - a static or a captured variable. Even an immutable lazy static, such as a `LazyLock<Regex>`, \

@@ -33,13 +33,16 @@ impl Mesh {
     }
 }
 
-pub(crate) fn start(version: mini_mesh::Version) {
+pub(crate) fn start(version: mini_mesh::Version, retries: mini_mesh::Retries) {
     let nodes = Target::from("kubelet").hosts();
     assert!(!nodes.is_empty(), "the mesh needs at least one node");
     state::add(Mesh(()));
     for node in nodes {
         units().start(&node.clone(), MESH, move || {
-            let config = mini_mesh::Config::new(apiserver(world()), version);
+            let config = mini_mesh::Config {
+                retries,
+                ..mini_mesh::Config::new(apiserver(world()), version)
+            };
             world().start(&node, MESH, async |env| {
                 mini_mesh::run(env, config).await.map_err(|error| error.to_string())
             })

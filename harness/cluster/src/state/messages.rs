@@ -48,6 +48,8 @@ pub(super) struct Message {
     pub is_datagram: bool,
     pub size: usize,
     pub head: Vec<u8>,
+    /// That of all its bytes, if the run keeps its steps.
+    pub checksum: u64,
     pub decoded: Option<Rc<Decoded>>,
     pub fate: Fate,
     /// Whether later messages of its own connection can overtake it.

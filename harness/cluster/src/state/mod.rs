@@ -16,6 +16,7 @@ pub(crate) mod observer;
 pub(crate) mod report;
 pub(crate) mod requests;
 pub(crate) mod retry;
+pub(crate) mod server_warnings;
 pub(crate) mod timeline;
 pub(crate) mod transfer;
 

@@ -15,6 +15,7 @@ use crate::state::{self, world};
 /// Returns a hint that matters only if a wait runs out of time.
 type TimeoutHint = Box<dyn FnOnce() -> Option<String>>;
 
+pub(super) const NO_EFFECT: &str = " (no effect)";
 /// A run keeps this many different warnings.
 const WARNINGS_MAX: usize = 20;
 /// The same for hints.
@@ -144,7 +145,7 @@ impl Report {
         let faults = world().faults();
         let mut lines = Vec::new();
         for (index, Entry { at, text, effect, shown }) in self.entries.borrow().iter().enumerate() {
-            let remark = if effect.has_occurred(&faults) { "" } else { " (no effect)" };
+            let remark = if effect.has_occurred(&faults) { "" } else { NO_EFFECT };
             let text = format!("{text}{remark}");
             lines.push(Line { id: EntryId(index), at: *at, text, shown: *shown });
         }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -14,8 +15,10 @@ use super::conversations::Flow;
 use super::folding::fold;
 use super::journal::{TITLE, journal, line};
 use super::messages::{Fate, Labels, Message, Messages};
-use super::report::report;
+use super::report::{NO_EFFECT, report};
 use super::transfer::Transfer;
+use crate::model::naming::TEST_HOST;
+use crate::model::steps::{Step, Steps};
 use crate::state::{self, config, world};
 
 const KEPT_MESSAGES: usize = 20_000;
@@ -91,6 +94,7 @@ impl Timeline {
             return;
         }
         let head = &message.bytes[..message.bytes.len().min(KEPT_BYTES)];
+        let hashed = if config().detail.has_steps { &message.bytes[..] } else { &[] };
         let new = Message {
             at,
             next_entry: report().next_entry(),
@@ -100,6 +104,7 @@ impl Timeline {
             is_datagram: message.is_datagram,
             size: message.bytes.len(),
             head: head.to_vec(),
+            checksum: BuildHasherDefault::<DefaultHasher>::new().hash_one(hashed),
             decoded: decoded.clone(),
             fate: Fate::Sent,
             is_held_alone: false,
@@ -115,6 +120,7 @@ impl Timeline {
                     && decoded.is_none() =>
             {
                 last.size += new.size;
+                last.checksum = last.checksum.rotate_left(1) ^ new.checksum;
                 last.head.extend(head.iter().take(KEPT_BYTES - last.head.len()));
             }
             _ => messages.recent.push_back(new),
@@ -163,6 +169,34 @@ impl Timeline {
                 }
             }
         }
+    }
+
+    /// Returns its entries and messages, and the log lines of all hosts. `host_of` names the host of a process.
+    pub fn steps(&self, host_of: impl Fn(ProcessId) -> String) -> Steps {
+        let messages = self.messages.borrow();
+        let step = |at, host, text| Step { at, host, text, checksum: 0 };
+        let entries = report().lines().into_iter().map(|line| {
+            // Whether it has had an effect is known only later, and must not move the difference forward.
+            let text = line.text.trim_suffix(NO_EFFECT).to_owned();
+            (line.id, true, step(line.at, TEST_HOST.to_owned(), text))
+        });
+        let sent = messages.recent.iter().map(|message| {
+            let text = self.describe(message, &Labels::new());
+            let own = step(message.at, host_of(message.processes[0]), text);
+            (message.next_entry, false, Step { checksum: message.checksum, ..own })
+        });
+        let mut ordered = Vec::from_iter(entries.chain(sent));
+        ordered.sort_by_key(|(entry, is_entry, _)| (*entry, *is_entry));
+        let logs = world().events().into_iter().map(|event| {
+            let host = if event.machine.is_empty() { TEST_HOST.to_owned() } else { event.machine };
+            let text = format!("{} {host}: {}", event.level, event.message);
+            step(event.at, host, text)
+        });
+        let mut all = Vec::from_iter(ordered.into_iter().map(|(.., step)| step).chain(logs));
+        all.sort_by_key(|step| step.at);
+        let dropped_until =
+            messages.recent.front().filter(|_| messages.dropped > 0).map(|it| it.at);
+        Steps { all: Some(all), dropped_until, ..Steps::default() }
     }
 
     pub fn render(&self, length: Length) -> String {

@@ -5,15 +5,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness_env::host::{BoxFuture, Host, Identity};
+use harness_env::host::{BoxFuture, Host, Identity, SchedulingPoint};
 use harness_env::luck::{Luck, Purpose};
 use harness_env::net::DatagramPort;
 use harness_env::{Disk, Listener, Stream, WallTime, rng};
 use tokio::task::AbortHandle;
 
-use super::own_task;
 use super::program_driver::Driving;
 use super::task::ProcessTask;
+use super::{own_task, stalls};
 use crate::io::tcp::socket;
 use crate::io::{disk, udp};
 use crate::model::ids::{MachineId, ProcessId};
@@ -95,6 +95,10 @@ impl Host for SimHost {
 
     fn preemption(&self) -> f64 {
         with_state(|state| state.preemption).unwrap_or(0.0)
+    }
+
+    fn stall(&self, point: SchedulingPoint<'_>) -> Option<BoxFuture<'static, ()>> {
+        stalls::LISTENER.get()?(self.process, point)
     }
 }
 

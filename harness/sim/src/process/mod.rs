@@ -13,5 +13,6 @@ pub(crate) mod own_task;
 pub(crate) mod panics;
 pub mod program_driver;
 pub(crate) mod refused_call;
+pub(crate) mod stalls;
 pub(crate) mod task;
 pub(crate) mod tokio_check;

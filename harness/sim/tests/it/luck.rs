@@ -36,7 +36,7 @@ fn draws(scope: Option<LuckScope>, has_call: bool) -> ([Vec<u64>; 5], Digest) {
         for (n, machine) in ["a", "b", "a", "a", "a"].into_iter().enumerate() {
             let values = values.clone();
             world.start(machine, STREAMS[n], move |env| async move {
-                let (mut own, mut points) = (env.rng("own"), env.preemption("points"));
+                let (mut own, mut points) = (env.rng("own"), env.preemption("some", "points"));
                 let mut of_director = world.rng("director");
                 sleep(SECOND / 10).await;
                 let mut stream = env.connect(to).await.map_err(|error| error.to_string())?;
@@ -48,7 +48,7 @@ fn draws(scope: Option<LuckScope>, has_call: bool) -> ([Vec<u64>; 5], Digest) {
                         for _ in 0..8 {
                             let before = Instant::now();
                             match n {
-                                2 => points.point().await,
+                                2 => points.point("look").await,
                                 _ => ping(&mut stream).await.map_err(|error| error.to_string())?,
                             }
                             value = value * 100 + before.elapsed().as_millis() as u64;

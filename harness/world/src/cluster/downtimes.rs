@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
+use harness_http::balancer::Backends;
 use harness_scenario::outcome::{
     ActSpan, ComponentState, ControlPlanePart, Downtime, DowntimeKind, DowntimeReason, StateChange,
     StateKind,
@@ -14,7 +15,6 @@ use harness_scenario::outcome::{
 use harness_sim::{Process, World};
 use tokio::time::sleep;
 
-use super::balancer::Backends;
 use super::control_plane::APISERVER;
 use super::etcd::Etcd;
 use crate::base::unit::Unit;

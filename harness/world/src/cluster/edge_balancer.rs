@@ -9,6 +9,7 @@ use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use harness_env::{Env, Lock};
+use harness_http::balancer::{self, Backends, Standing};
 use harness_sim::World;
 use mini_apiserver::rest_client::Identity;
 use mini_apiserver::rest_client::accessors::{self, items};
@@ -16,7 +17,6 @@ use mini_apiserver::rest_client::informer::{Change, Informer, Store};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::balancer::{self, Backends, Standing};
 use crate::base::topology::Topology;
 use crate::services::simulated_images::Images;
 

@@ -1,6 +1,5 @@
 //! The infrastructure of a run: etcd, the control plane, the workers and the cloud provider.
 
-pub mod balancer;
 pub mod cloud;
 pub mod control_plane;
 pub mod downtimes;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness_env::Lock;
+use harness_http::balancer::{self, Backends};
 use harness_scenario::platform::{self, Schema};
 use harness_scenario::{Action, ChangeAction, Request, RunError, Scenario};
 use harness_sim::{Event, World};
@@ -19,7 +20,6 @@ use super::race::DirectedRace;
 use super::release;
 use super::stop::Stop;
 use crate::base::topology::{Topology, port};
-use crate::cluster::balancer::{self, Backends};
 use crate::cluster::control_plane::{self, ControlPlane};
 use crate::cluster::downtimes::{Apiservers, Downtimes};
 use crate::cluster::edge_balancer::EdgeBalancer;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use harness_http::balancer::Backends;
 use harness_scenario::{Act, RareEvent};
 use mini_etcd::client::{Direction, Race};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::balancer::Backends;
 use crate::services::generated_objects::MESH;
 use crate::steps::staff::StaffContext;
 

@@ -147,7 +147,7 @@ impl Elector {
             () = self.renew() => {}
             () = work => {}
         }
-        tracing::info!(
+        tracing::warn!(
             kind = "leader.lost", lock = %name, identity = %identity,
             "{identity} could not renew its lease and no longer leads {name}"
         );

@@ -126,7 +126,7 @@ pub(super) async fn refresh(node: &Node, pod: &Value) {
 pub(super) fn log_failure(node: &Node, pod: &Value, why: &str) {
     let pod = accessors::key(pod);
     if let Some(times) = node.throttle.admit("mount") {
-        tracing::info!(
+        tracing::warn!(
             kind = "pod.mount-failed", node = %node.name, %pod, times, why,
             "{pod} cannot start: {why}"
         );

@@ -42,6 +42,10 @@ pub use upkeep::derived::is_derived;
 pub use upkeep::identity::Identity;
 use upkeep::{definitions, identity, initial, start_hook, token_secrets};
 
+/// How long a shutdown waits for open requests. Watches use all of it, because nothing ends them by default
+/// (`ShutdownTimeout` in genericapiserver.go; kubernetes#131052).
+const SHUTDOWN_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(1);
+
 /// A port with TLS. Its clients need credentials and permissions.
 #[non_exhaustive]
 pub struct SecurePort {
@@ -121,7 +125,8 @@ pub async fn serve_with(
             }
         }
     };
-    let plain = harness_http::serve_within(&tasks, listener, limits, service(Peer::Plain));
+    let (stop, overdue) = (env.terminated(), env.terminated());
+    let plain = harness_http::serve_until(&tasks, listener, limits, service(Peer::Plain), stop);
     let serving = async {
         match secure {
             None => plain.await,
@@ -136,5 +141,9 @@ pub async fn serve_with(
         biased;
         () = metered.meter.exhausted() => Err(Error::OutOfMemory),
         () = serving => Ok(()),
+        () = async {
+            overdue.await;
+            tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+        } => Ok(()),
     }
 }

@@ -182,7 +182,7 @@ async fn sync(
     }
     if let pods @ 1.. = leaving.len() {
         let (noun, verb) = if pods == 1 { ("pod", "is") } else { ("pods", "are") };
-        tracing::info!(
+        tracing::warn!(
             kind = "node.evicted",
             node = name,
             pods,
@@ -265,7 +265,7 @@ async fn mark_lost(context: &Context, node: &Value, pods: &[&Value]) -> Result<(
         }
     }
     context.client.update(&format!("/api/v1/nodes/{name}/status"), &lost).await?;
-    tracing::info!(kind = "node.lost", node = name, "{name} sends no heartbeats");
+    tracing::warn!(kind = "node.lost", node = name, "{name} sends no heartbeats");
     for pod in pods.iter().filter(|pod| accessors::is_ready(pod)) {
         let mut unready = (*pod).clone();
         for condition in unready["status"]["conditions"].as_array_mut().into_iter().flatten() {

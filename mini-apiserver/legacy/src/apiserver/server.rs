@@ -95,7 +95,7 @@ impl Server {
         let (verb, seconds) = (verb.name(), limit.as_secs());
         if let Some(count) = self.timeouts.admit(&format!("{verb} {resource}")) {
             let summary = format!("{verb} {resource} timed out after {seconds} s");
-            tracing::info!(
+            tracing::warn!(
                 kind = "apiserver.timeout",
                 resource,
                 verb,
@@ -111,7 +111,7 @@ impl Server {
         if let Some(count) = self.refusals.admit(&format!("{verb} {resource}")) {
             let (reads, writes) = self.in_flight();
             let summary = format!("{verb} {resource} refused");
-            tracing::info!(
+            tracing::warn!(
                 kind = "apiserver.too-many-requests",
                 resource,
                 verb,

@@ -184,7 +184,7 @@ impl Controller {
             Err(error) if error.is_conflict() || error.is_already_exists() => {}
             Err(error) => {
                 if let Some(times) = self.throttle.admit(key) {
-                    tracing::info!(
+                    tracing::warn!(
                         kind = "endpoints.update-failed", service = %key, times, given_up, %error,
                         "cannot update the Endpoints of {key}: {error}"
                     );
@@ -192,7 +192,7 @@ impl Controller {
             }
         }
         if given_up && result.is_err() {
-            tracing::info!(
+            tracing::warn!(
                 kind = "endpoints.given-up", service = %key,
                 "retries the Endpoints of {key} only after its next change"
             );

@@ -148,7 +148,7 @@ async fn mark_lost(
     });
     let patch = json!({ "status": { "conditions": [condition] } });
     client.patch_merge(&format!("/api/v1/nodes/{name}/status"), &patch).await?;
-    tracing::info!(
+    tracing::warn!(
         kind = "node.lost",
         node = name,
         "{name} has sent no heartbeat for {} s",
@@ -191,7 +191,7 @@ async fn evict(
         count += 1;
     }
     let (noun, verb) = if count == 1 { ("pod", "is") } else { ("pods", "are") };
-    tracing::info!(
+    tracing::warn!(
         kind = "node.evicted",
         node,
         pods = count,

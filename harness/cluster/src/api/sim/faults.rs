@@ -10,6 +10,7 @@ use crate::faults::{datagrams, machine, network, process};
 use crate::hosts::target::{Target, checked};
 use crate::model::kinds::Chaos;
 use crate::search::injector::injector;
+use crate::search::injector::scribe::scribe;
 use crate::state::config;
 use crate::state::conversations::conversations;
 use crate::state::report::Shown::Always;
@@ -25,6 +26,8 @@ impl Sim {
     ///
     /// Under [`search`](crate::Builder::search), this call only says what may fail from now until it
     /// is ended, and the search chooses the faults. [`ActiveFault::only_at`] narrows it to some statements, requests or files.
+    /// A search also cuts off or powers off a whole [zone](crate::zone) at once, if `target` names the zone, or has all
+    /// of its hosts and hosts of another zone.
     ///
     /// ```
     /// use std::time::Duration;
@@ -52,7 +55,11 @@ impl Sim {
             report().log(Always, format!("chaos on {target}"), Effect::Known(injector.is_some()));
         let stop = match injector {
             Some(injector) => injector.open_window(entry, target.clone(), kinds),
-            None => random_chaos().start(entry, target.clone(), kinds.to_vec()),
+            None => {
+                let close = scribe().map(|scribe| scribe.open_window(entry, target.clone()));
+                let stop = random_chaos().start(entry, target.clone(), kinds.to_vec());
+                Box::new(move || [stop].into_iter().chain(close).for_each(|undo| undo()))
+            }
         };
         let chaos = faults().add_chaos(entry, stop);
         // A pin asks only for its own faults.
@@ -89,7 +96,7 @@ impl Sim {
     ///
     /// A real program receives the signal. A function receives the request through
     /// [`Env::terminated`](crate::Env::terminated), not through `tokio::signal`, and is killed immediately
-    /// if it has never called that method.
+    /// if it has never called that method. The simulated etcd and apiserver stop as their release does.
     #[track_caller]
     pub fn terminate<T: Into<Target>>(
         self,

@@ -16,8 +16,8 @@ use harness_sim::Event;
 use crate::hosts::net;
 use crate::hosts::user_code::user_code;
 use crate::model::error::Result;
-use crate::state::report::report;
-use crate::state::{retry, world};
+use crate::state::report::{fail_as_inconclusive, report};
+use crate::state::{config, retry, world};
 
 /// The number of the user's log events that a run keeps.
 pub(super) const KEPT_EVENTS: usize = 200_000;
@@ -45,6 +45,29 @@ impl Sim {
     /// host or pod. [`get`](Self::get), `etcd` and the other built-in clients send from there.
     pub fn env(self) -> Env {
         user_code().env()
+    }
+
+    /// Returns the level that a [factor](crate::Study::factor) has in this run.
+    ///
+    /// # Panics
+    /// If the run has no such factor, or its levels have another type.
+    #[track_caller]
+    pub fn level<T: Clone + 'static>(self, factor: &str) -> T {
+        let levels = &config().levels;
+        let problem = match levels.get(factor).map(|level| level.downcast_ref::<T>()) {
+            Some(Some(level)) => return level.clone(),
+            Some(None) => format!(
+                "the levels of {factor} are not of the type {}; give numbers a suffix, as in `[1_u32, 2]`",
+                std::any::type_name::<T>()
+            ),
+            None => format!(
+                "unknown factor {factor:?}; this run has {:?}",
+                Vec::from_iter(levels.keys())
+            ),
+        };
+        // A study would count the panic as a failure.
+        fail_as_inconclusive(&problem);
+        panic!("{problem}")
     }
 
     /// Adds the line `label: value` to the [run's log](crate::Run).

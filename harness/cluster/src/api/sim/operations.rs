@@ -12,6 +12,7 @@ use crate::hosts::units::units;
 use crate::model::error::Result;
 use crate::model::naming::{TEST_HOST, check_name};
 use crate::search::injector::injector;
+use crate::search::injector::scribe::scribe;
 #[cfg(feature = "programs")]
 use crate::servers::programs::{Program, host, recipe};
 use crate::state::conversations::conversations;
@@ -60,7 +61,12 @@ impl Sim {
                 faults().add_chaos(entry, injector.open_window(entry, TEST_HOST.into(), &[]));
             }
             Some(_) => {}
-            None => random_chaos().place_operation(name),
+            None => {
+                if let Some(scribe) = scribe().filter(|it| !it.has_open_window()) {
+                    drop(scribe.open_window(entry, TEST_HOST.into()));
+                }
+                random_chaos().place_operation(name);
+            }
         }
         operation
     }

@@ -2,6 +2,7 @@
 
 mod parse;
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ const STOP_AT_AWAITS: &str = "stop at the next await";
 const AT_START: &str = "at the start of chaos";
 const AT_MOST: &str = "at most ";
 const UNTIL_RIVAL: &str = ", until a rival has passed";
+/// A victim whose name begins with this is a whole zone.
+pub(crate) const ZONE: &str = "zone ";
 const DURING_PREVIOUS: &str = "during the previous fault";
 
 /// The faults of one run of a [search](crate::Builder::search).
@@ -50,7 +53,18 @@ pub struct Schedule {
     pub(crate) inputs: Inputs,
     #[serde(default)]
     pub(crate) crossing: Option<Crossing>,
+    /// In percent. It replaces the builder's probability.
+    #[serde(default)]
+    pub(crate) preemption: Option<u8>,
+    /// The operations that do nothing in this run.
+    #[serde(default)]
+    pub(crate) skipped: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) levels: Levels,
 }
+
+/// The name of each factor of a study, with that of its level.
+pub(crate) type Levels = Vec<(String, String)>;
 
 /// A moment that the wall clock reaches during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -92,7 +106,7 @@ impl Damage {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Fault {
     pub action: Action,
-    /// A host, `PROGRAM on HOST`, or a pod's alias.
+    /// A host, `PROGRAM on HOST`, a pod's alias, or `zone NAME`.
     pub victim: String,
     /// The other side of a partial partition.
     pub peer: Option<String>,
@@ -197,6 +211,9 @@ impl Schedule {
             self.crossing
                 .map(|it| format!("reach {} after {}", it.date(), duration_text(it.after))),
         );
+        items.extend(self.preemption.map(|percent| format!("preemption {percent}%")));
+        items.extend(self.skipped.iter().map(|name| format!("skip {name}")));
+        items.extend(self.levels.iter().map(|(factor, level)| format!("with {factor}={level}")));
         items.extend(self.seed.map(|seed| format!("seed {seed}")));
         items.extend(items.is_empty().then(|| EMPTY.to_owned()));
         items.extend(self.inputs.items());

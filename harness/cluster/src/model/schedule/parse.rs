@@ -115,8 +115,13 @@ fn with_call(fault: Fault, name: Tokens<'_>) -> Option<Fault> {
 type Tokens<'a> = &'a [&'a str];
 
 fn parse_victim(tokens: Tokens<'_>) -> Option<(String, Tokens<'_>)> {
-    let (victim, rest) =
-        tokens.split_at_checked(if tokens.get(1) == Some(&"on") { 3 } else { 1 })?;
+    let length = match tokens {
+        [_, "on", ..] => 3,
+        // A host can be called `zone` too, but its moment then follows at once.
+        ["zone", _, "after" | "at" | "during", ..] => 2,
+        _ => 1,
+    };
+    let (victim, rest) = tokens.split_at_checked(length)?;
     Some((victim.join(" "), rest))
 }
 
@@ -208,6 +213,18 @@ impl Schedule {
         }
         if let Some(crossing) = item.strip_prefix("reach ") {
             return parse_crossing(crossing).map(|crossing| self.crossing = Some(crossing));
+        }
+        if let Some(percent) = item.strip_prefix("preemption ") {
+            let percent = percent.strip_suffix('%')?.trim().parse().ok().filter(|it| *it <= 100);
+            return percent.map(|percent| self.preemption = Some(percent));
+        }
+        if let Some(name) = item.strip_prefix("skip ") {
+            return (!name.contains(' ')).then(|| _ = self.skipped.insert(name.to_owned()));
+        }
+        if let Some(level) = item.strip_prefix("with ") {
+            let (factor, level) = level.split_once('=')?;
+            self.levels.push((factor.trim().to_owned(), level.trim().to_owned()));
+            return Some(());
         }
         let damage = Damage::ALL.into_iter().find(|damage| damage.words() == item);
         match (item, item.strip_prefix("seed ")) {

@@ -86,14 +86,15 @@ proptest! {
         watches_threads: bool,
         damage in prop::option::of(select(&Damage::ALL[..])),
         seed: Option<u64>,
-        input_seed: Option<u64>,
+        (input_seed, preemption) in (any::<Option<u64>>(), prop::option::of(0..=100_u8)),
+        (skipped, levels) in (prop::collection::btree_set("[a-z]-[0-9]", 0..3), prop::collection::vec(("[a-z]", "1s|a = b|é"), 0..3)),
         crossing in prop::option::of((1_000_000..7_000_000_000_i64, 0..100_000_u64)),
         shrunk in prop::collection::btree_map("seed|input|a b|é-1", any::<(Vec<bool>, Option<u32>)>(), 0..3),
     ) {
         let shrunk = shrunk.into_iter().map(|(name, (verdicts, checksum))| (name, Shrunk { verdicts, checksum }));
         let inputs = Inputs { seed: input_seed, shrunk: shrunk.collect() };
         let crossing = crossing.map(|(second, millis)| Crossing { second, after: Duration::from_millis(millis) });
-        let schedule = Schedule { faults, splits_reads, yields_at_locks, watches_threads, damage, seed, inputs, crossing };
+        let schedule = Schedule { faults, splits_reads, yields_at_locks, watches_threads, damage, seed, inputs, crossing, preemption, skipped, levels };
         let pasted = format!("\u{feff}\r\n  {} ;", schedule.items().join("\r\n\t").replace(' ', "  "));
         for text in [schedule.to_string(), schedule.one_line(), pasted] {
             prop_assert_eq!(text.parse(), Ok(schedule.clone()));
@@ -150,5 +151,20 @@ fn error_names_the_wrong_part() {
     ] {
         let error = text.parse::<Schedule>().unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn zones_and_the_items_of_a_study_keep_their_text() {
+    for text in [
+        "power off zone a at the start of chaos, for 45s; isolate zone b during the previous fault, for 1s",
+        "isolate zone after 1s of chaos, for 1s; kill zone at the start of chaos, for 1s",
+        "stall a thread of test at its 2nd quota in etcd-client/test, for 1s; preemption 25%",
+        "skip deploy; skip retire; with linkerd=0.9.1; with shape=Shape { a: 1 }; seed 3",
+    ] {
+        assert_eq!(text.parse::<Schedule>().unwrap().one_line(), text);
+    }
+    for text in ["preemption 101%", "preemption 0.5", "skip a b", "with linkerd"] {
+        assert!(text.parse::<Schedule>().is_err(), "{text}");
     }
 }

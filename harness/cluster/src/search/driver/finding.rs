@@ -103,6 +103,8 @@ impl Finding {
             schedule: Box::new(schedule),
             details: sections.join("\n"),
             others: Vec::new(),
+            steps: Box::default(),
+            is_random: false,
         }
     }
 }

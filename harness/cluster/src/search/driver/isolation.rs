@@ -22,7 +22,8 @@ use super::pool::Pool;
 use super::process::tail;
 use super::progress::with_progress;
 use super::replay::{Replay, pin_line};
-use super::stages::{self, Outcome, Task};
+use super::stages::{self, Job, Outcome, Task};
+use super::study;
 use super::trial::{Executor, Run, Status};
 use crate::model::config::Detail;
 use crate::model::schedule::Schedule;
@@ -154,7 +155,7 @@ fn search_in_forks(directory: &Path, task: &Task, subject: &Subject<'_>) -> Outc
         on_finding,
         memory: Lock::default(),
     };
-    stages::search(task, &executor)
+    perform(task, &executor)
 }
 
 fn search_on_threads(task: &Task, subject: &Subject<'_>) -> Outcome {
@@ -169,7 +170,15 @@ fn search_on_threads(task: &Task, subject: &Subject<'_>) -> Outcome {
         on_finding: &|finding| announce(task, finding, |text| print_uncaptured(text.trim_end())),
         memory: Lock::default(),
     };
-    with_progress(&|| status.lock().clone(), || stages::search(task, &executor))
+    with_progress(&|| status.lock().clone(), || perform(task, &executor))
+}
+
+fn perform(task: &Task, executor: &Executor<'_>) -> Outcome {
+    match &task.job {
+        Job::Search | Job::Shrink => stages::search(task, executor),
+        Job::Sweep(cells, seeds) => study::sweep(task, executor, cells, seeds),
+        Job::CutSets(cells) => study::find_cut_sets(task, executor, cells),
+    }
 }
 
 /// Returns the lines that a user gets while the search shrinks a failure.
@@ -186,8 +195,8 @@ fn first_words(replay: Option<&Replay>, run: usize, schedule: &Schedule, message
 
 /// Shows a finding of a search that goes on, and returns whether it does.
 fn announce(task: &Task, finding: &Finding, show: impl Fn(String)) -> bool {
-    if let (true, Kind::Found { run } | Kind::NotShrunk { run, .. }) =
-        (task.keeps_going, finding.kind)
+    if let (Job::Search, true, Kind::Found { run } | Kind::NotShrunk { run, .. }) =
+        (&task.job, task.keeps_going, finding.kind)
     {
         let (name, pin) = (test_name().unwrap_or("search".to_owned()), pin_line(&finding.schedule));
         let message = finding.message.lines().next().unwrap_or_default();

@@ -8,6 +8,7 @@
 //! | `summary`, `coverage`, `finding`, `progress`, `replay` | what it prints |
 //! | `trial`, `isolation` | execute runs, each in its own process where possible |
 //! | `controls` | the runs that confirm or excuse the failure of a suite |
+//! | `study` | sweeps and cut sets over the levels of factors |
 //! | `command` | the same search for `anatomy search` |
 //! | `pool`, `process` | those processes, and which of them start from a snapshot |
 
@@ -26,6 +27,7 @@ pub(crate) mod replay;
 mod shares;
 mod shrink;
 mod stages;
+pub(crate) mod study;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
@@ -35,6 +37,7 @@ use harness_sim::chance;
 
 use self::isolation::Subject;
 use self::replay::{Replay, pin_line};
+pub(crate) use self::stages::Job;
 use self::stages::{Outcome, Task};
 use self::summary::Search;
 use crate::model::config::Config;
@@ -47,8 +50,9 @@ pub(crate) fn search(
     config: &Config,
     subject: &Subject<'_>,
     replay: &Replay,
+    job: Job,
 ) -> Result<Search, Failure> {
-    let mut task = Task { shard: shard(), ..Task::new(config, first_seed(config)) };
+    let mut task = Task { job, shard: shard(), ..Task::new(config, first_seed(config)) };
     task.pinned = replay.requested().or(task.pinned);
     let Outcome { summary, findings, warnings, output, .. } =
         chance::ignore(|| isolation::search(&task, subject));

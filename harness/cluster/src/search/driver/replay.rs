@@ -34,7 +34,7 @@ impl Replay {
     }
 }
 
-pub(super) fn pin_line(schedule: &Schedule) -> String {
+pub(crate) fn pin_line(schedule: &Schedule) -> String {
     format!("pin with: .schedule({:?})", schedule.one_line())
 }
 

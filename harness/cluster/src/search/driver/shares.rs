@@ -11,6 +11,7 @@ pub(super) enum Stage {
     Inputs,
     Dates,
     Variations,
+    Races,
     Singles,
     Contexts,
     Timeouts,
@@ -21,7 +22,7 @@ pub(super) enum Stage {
 }
 
 /// The weight of each stage while a place lacks its first faults, and afterwards.
-const SHARES: [(Stage, [u32; 2]); 12] = [
+const SHARES: [(Stage, [u32; 2]); 13] = [
     // Most bugs need one crash, one lost reply or one held message, at the right place.
     (Stage::Places, [60, 10]),
     // Code that only a fault reaches has seldom run anywhere else.
@@ -32,6 +33,8 @@ const SHARES: [(Stage, [u32; 2]); 12] = [
     (Stage::Dates, [5, 6]),
     // Split reads and yields change every connection at once, so a few runs show their bugs.
     (Stage::Variations, [0, 1]),
+    // Only a simulated client with overlapping tasks has any. Most of them also test a crash at another moment.
+    (Stage::Races, [20, 20]),
     // Other kinds and long durations, which also supply the points for pairs.
     (Stage::Singles, [0, 36]),
     // The same place after another request can meet another state.

@@ -11,7 +11,7 @@ use crate::model::config::Detail;
 use crate::model::inputs::Shrunk;
 use crate::model::kinds::Action;
 use crate::model::observed::{Drawn, Observed};
-use crate::model::schedule::{Damage, Ending, Fault, Moment, Schedule};
+use crate::model::schedule::{Damage, Ending, Fault, Moment, Schedule, ZONE};
 use crate::search::shared::durations::whole_millis;
 use crate::search::shared::pins::Anchor;
 use crate::search::shared::trace::Start;
@@ -169,6 +169,7 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
     all.push(Schedule { splits_reads: false, ..schedule.clone() });
     all.push(Schedule { yields_at_locks: false, ..schedule.clone() });
     all.push(Schedule { watches_threads: false, ..schedule.clone() });
+    all.push(Schedule { preemption: None, ..schedule.clone() });
     all.push(Schedule { crossing: None, ..schedule.clone() });
     all.push(Schedule { damage: None, ..schedule.clone() });
     if matches!(schedule.damage, Some(Damage::Torn | Damage::Zeros)) {
@@ -189,6 +190,13 @@ fn simplifications(Failing { schedule, trial }: &Failing, task: &Task) -> Vec<Sc
             all.push(earlier);
         }
         let fault = &schedule.faults[index];
+        // One host of a zone can be enough.
+        let is_within = |zone: &String| fault.victim.strip_prefix(ZONE) == Some(zone);
+        let victims =
+            trial.trace.victims.iter().filter(|it| is_within(it.1) && *it.0 != fault.victim);
+        for (victim, _) in victims {
+            all.push_mut(schedule.clone()).faults[index].victim.clone_from(victim);
+        }
         // A pin that has the time which its rival has taken needs no breakpoints elsewhere.
         let lasted = trial.trace.starts.get(index).and_then(|start| start.as_ref()?.lasted);
         let lasted = lasted
@@ -232,7 +240,8 @@ impl Failing {
     }
 }
 
-fn timed(fault: &Fault, start: Option<Duration>) -> Fault {
+/// Returns the fault at the time at which it has started, if it needs no call.
+pub(super) fn timed(fault: &Fault, start: Option<Duration>) -> Fault {
     let start =
         start.filter(|_| !fault.action.traits().needs_message && fault.action != Action::Stall);
     start.map_or(fault.clone(), |start| fault.moved_to(Moment::Time(whole_millis(start))))

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::failures::Known;
 use self::problem::Problem;
 use super::controls::Controls;
 use super::finding::{Finding, Kind};
@@ -23,16 +24,15 @@ use super::shares::{
     share,
 };
 use super::shrink::Failing;
+use super::study::{CutSets, Table};
 use super::summary::Search;
 use super::trial::{Deadline, Executor, Fingerprint, Status, Trial, Verdict};
 use crate::model::config::{Config, Detail};
-use crate::model::kinds::Chaos;
 use crate::model::observed::never_met;
 use crate::model::outcome::{Reason, inconclusive};
 use crate::model::place::Place;
-use crate::model::schedule::Schedule;
+use crate::model::schedule::{Levels, Schedule};
 use crate::model::suite::SuiteRun;
-use crate::model::symptom::Symptom;
 use crate::model::wording::Wording;
 use crate::runner::settings::{Shard, WarmStarts, warm_starts};
 use crate::search::shared::durations::Durations;
@@ -40,7 +40,22 @@ use crate::search::shared::origin::Order;
 use crate::search::shared::trace::Trace;
 use harness_wire::Secrets;
 
+/// What the driver does with a test.
+#[derive(Clone)]
+pub(crate) enum Job {
+    Search,
+    /// It shrinks the pinned schedule.
+    Shrink,
+    /// It runs each combination of levels with each seed.
+    Sweep(Vec<Levels>, Vec<u64>),
+    CutSets(Vec<Levels>),
+}
+
+#[derive(Clone)]
 pub(super) struct Task {
+    pub job: Job,
+    /// The failures that are not reported again.
+    pub known: Vec<Known>,
     /// If set, only this schedule runs.
     pub pinned: Option<Schedule>,
     pub baseline: Schedule,
@@ -61,6 +76,8 @@ impl Task {
     pub fn new(config: &Config, first_seed: u64) -> Self {
         let seed = Some(first_seed).filter(|seed| *seed != config.seed);
         Task {
+            job: Job::Search,
+            known: Vec::new(),
             pinned: config.schedule.clone().map(|pinned| Schedule { seed, ..pinned }),
             baseline: Schedule { seed, ..Schedule::default() },
             seed: first_seed,
@@ -90,6 +107,8 @@ pub(super) struct Outcome {
     pub output: String,
     /// Identifies the first run, unless it has crashed.
     pub fingerprint: Option<Fingerprint>,
+    pub table: Option<Table>,
+    pub cut_sets: Option<CutSets>,
 }
 
 struct Searcher<'a> {
@@ -104,8 +123,7 @@ struct Searcher<'a> {
     /// See [`Places::set`](super::coverage::Places::set).
     gaps: BTreeMap<Place, Option<u32>>,
     deadline: Deadline,
-    /// The symptom of each failure so far, and the kinds of its minimal schedule.
-    known: Vec<(Symptom, BTreeSet<Chaos>)>,
+    known: Vec<Known>,
     has_injected: bool,
     /// The first inconclusive run. It is reported only if no run fails.
     inconclusive: Option<(String, Failing)>,
@@ -150,11 +168,15 @@ fn search_before(deadline: Deadline, task: &Task, executor: &Executor<'_>) -> Ou
         inputs: Default::default(),
         gaps: BTreeMap::new(),
         deadline,
-        known: Vec::new(),
+        known: task.known.clone(),
         has_injected: false,
         inconclusive: None,
     };
-    _ = if task.pinned.is_some() { searcher.replay() } else { searcher.explore() };
+    _ = match (&task.job, &task.pinned) {
+        (Job::Shrink, Some(schedule)) => searcher.shrink(schedule),
+        (_, Some(_)) => searcher.replay(),
+        (_, None) => searcher.explore(),
+    };
     searcher.outcome.summary.is_verified = task.warm_starts == WarmStarts::Verify;
     searcher.outcome
 }
@@ -206,7 +228,7 @@ impl Searcher<'_> {
     fn explore(&mut self) -> ControlFlow<()> {
         let (task, base) = (self.task, &self.task.baseline);
         self.outcome.summary.shard = task.shard;
-        let first = self.run_in_time(base, Detail { has_points: true, ..Detail::REPORT })?;
+        let first = self.run_in_time(base, Detail { has_points: true, ..Detail::STEPS })?;
         self.count_first(&first);
         let has_inputs = !first.trace.observed.inputs.is_empty();
         if first.failure().is_some() && has_inputs {
@@ -326,7 +348,7 @@ impl Searcher<'_> {
             false => self.share_without_faults(ONLY_VARIATIONS),
         };
         let (&Task { seed, durations, varies_dates, .. }, part) = (self.task, self.part);
-        let vary = |nth| random::variation(&first.schedule, seed, part.position(nth));
+        let vary = |nth| random::variation(first, seed, part.position(nth));
         self.outcome.summary.variations =
             self.run(&Vec::from_iter((0..variations).map(vary)), Detail::RESULT)?.len();
         let terms = Terms { durations, part, seed, next_input, variations, varies_dates };

@@ -41,6 +41,7 @@ pub struct Search {
     pub(super) pairs: Coverage,
     pub(super) triples: Coverage,
     pub(super) random: usize,
+    pub(super) races: usize,
     pub(super) stalls: Coverage,
     /// The kinds of points for stalls that each victim has had.
     pub(super) stall_kinds: BTreeMap<String, BTreeSet<String>>,
@@ -125,6 +126,12 @@ impl Search {
         }
         if self.orders.candidates > 0 {
             text += &format!("\n  orders of the operations: {}", self.orders);
+        }
+        if self.races > 0 {
+            text += &format!(
+                "\n  with preemption or a stalled task in a simulated client: {}",
+                self.races
+            );
         }
         if !self.stall_kinds.is_empty() {
             let describe = |(victim, kinds): (_, &BTreeSet<String>)| {

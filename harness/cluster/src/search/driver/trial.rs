@@ -12,8 +12,9 @@ use super::controls::Controls;
 use super::finding::Finding;
 use super::pool::{Obstacle, Pool};
 use crate::model::config::Detail;
-use crate::model::outcome::{Reason, different_notes};
+use crate::model::outcome::{Reason, different_notes, is_inconclusive, not_deterministic};
 use crate::model::schedule::Schedule;
+use crate::model::steps::Steps;
 use crate::model::suite::{Guidance, Role, Usual};
 use crate::model::symptom::Symptom;
 use crate::runner::stall::INCONCLUSIVE;
@@ -95,6 +96,11 @@ pub(crate) struct Trial {
     pub timeline: String,
     pub warnings: Vec<String>,
     pub trace: Trace,
+    pub steps: Steps,
+    /// The numbers that the test of a study has returned.
+    pub numbers: Vec<(String, f64)>,
+    /// Whether it has random chaos, which has had no effect.
+    pub is_harmless: bool,
     /// Those that its failure can quote.
     pub secrets: Secrets,
     /// What a forked run has printed.
@@ -121,6 +127,8 @@ impl Trial {
             timeline: transcript.timeline.clone(),
             warnings: transcript.warnings.clone(),
             trace,
+            steps: transcript.steps.clone(),
+            is_harmless: transcript.has_chaos_effect == Some(false),
             ..Trial::default()
         }
     }
@@ -139,6 +147,11 @@ impl Trial {
 
     pub fn has_passed(&self) -> bool {
         matches!(self.verdict, Verdict::Passed)
+    }
+
+    /// A run that has neither passed nor failed is inconclusive.
+    pub fn has_failed(&self) -> bool {
+        self.symptom().is_some() && !self.failure().is_some_and(is_inconclusive)
     }
 
     pub fn has_crashed(&self) -> bool {
@@ -215,8 +228,18 @@ pub(super) struct Memory {
 }
 
 impl Executor<'_> {
-    pub fn shares_memory(&self) -> bool {
-        self.pool.is_none()
+    /// Returns the failure of a test whose second run of a schedule differs from the first.
+    pub fn explain_difference(
+        &self,
+        schedule: &Schedule,
+        first: &Trial,
+        again: &Trial,
+    ) -> Option<String> {
+        let difference = first.difference(again)?;
+        // Steps take time, so a second run has none until they are needed.
+        let third = || first.steps.all.as_ref().and_then(|_| self.run_one(schedule, Detail::STEPS));
+        let diff = third().and_then(|third| first.steps.diff(&third.steps));
+        Some(not_deterministic(&difference, diff, self.pool.is_none()))
     }
 
     /// See [`Pool::lacks_baseline`].

@@ -12,9 +12,11 @@ mod calls;
 mod reactions;
 mod recorder;
 mod scheduled;
+pub(crate) mod scribe;
 mod spots;
 #[cfg(feature = "programs")]
 pub(crate) mod stalls;
+pub(crate) mod tasks;
 mod windows;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -26,6 +28,7 @@ use harness_sim::ProcessId;
 use harness_sim::io_events::{IoEvent, Operation};
 use harness_sim::posix::kept::temporary_files;
 use harness_sim::posix::unsimulated;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use self::calls::{Calls, Observed};
@@ -43,6 +46,7 @@ use crate::hosts::units::units;
 use crate::hosts::user_code::user_code;
 use crate::model::config::Detail;
 use crate::model::kinds::{Action, Chaos};
+use crate::model::member::Member;
 use crate::model::schedule::{Moment, Schedule, ordinal};
 use crate::search::shared::beginning::Beginning;
 use crate::search::shared::trace::{Start, Trace};
@@ -77,6 +81,9 @@ pub(crate) struct Injector {
     reactions: RefCell<Option<Reactions>>,
     #[cfg(feature = "programs")]
     visits: RefCell<stalls::Visits>,
+    tasks: RefCell<tasks::Tasks>,
+    /// It changes whenever a fault has ended.
+    ends: watch::Sender<()>,
     behaviour: RefCell<Behaviour>,
     has_lost_power: Cell<bool>,
     /// Processes of our own servers that no open window covers.
@@ -106,6 +113,8 @@ impl Injector {
             reactions: RefCell::default(),
             #[cfg(feature = "programs")]
             visits: RefCell::default(),
+            tasks: RefCell::default(),
+            ends: watch::Sender::default(),
             behaviour: RefCell::default(),
             has_lost_power: Cell::new(false),
             bystanders: RefCell::default(),
@@ -118,6 +127,10 @@ impl Injector {
         let window = WindowId(entry);
         self.windows.borrow_mut().open(window, target, kinds.to_vec());
         self.bystanders.take();
+        let victims = self.windows.borrow().all_exposures().into_iter();
+        let zones =
+            victims.map(|(name, exposures)| (name, world().zone(&exposures[0].victim.host)));
+        self.trace.borrow_mut().victims.extend(zones);
         let allowances = kinds.iter().map(|kind| self.windows.borrow().allowance(window, *kind));
         self.trace.borrow_mut().allowances.extend(allowances);
         if self.start.set(world().now()).is_ok() {
@@ -216,6 +229,10 @@ impl Injector {
         (trace.behaviour, trace.is_narrowed) =
             (self.behaviour.take().finish(), faults().any_is_narrowed());
         trace.starts = self.faults.iter().map(Scheduled::outcome).collect();
+        let started = self.faults.iter().filter(|it| it.has_started());
+        trace.members =
+            Member::of_faults(started.map(|it| &it.fault)).into_iter().flatten().collect();
+        (trace.races, trace.operations) = (self.tasks.take().races, operations().names());
         self.recorder.take().finish(&mut trace);
         trace
     }
@@ -233,11 +250,7 @@ impl Injector {
         if let Some((reactions, transfer)) = self.reactions.borrow_mut().as_mut().zip(transfer) {
             reactions.observe(transfer);
         }
-        // A kubelet also writes real files, but only to provide volumes. Our etcd has its own tests of torn writes.
-        let is_for_users = |event: &IoEvent| {
-            matches!(event.operation, Operation::FileChange(_) | Operation::SyncStart)
-        };
-        if transfer.is_some_and(|it| is_for_users(&it.event)) && !user_code().runs_in(process) {
+        if transfer.is_some_and(|it| !is_counted(&it.event)) {
             return;
         }
         let senders = self.exposures_of(process);
@@ -273,6 +286,14 @@ impl Injector {
         self.windows
             .borrow()
             .exposures(|target| Vec::from_iter(Victim::of_process(target, process)))
+    }
+
+    fn stall_exposures(&self, process: ProcessId) -> Vec<Exposure> {
+        self.exposures_of(process)
+            .into_values()
+            .flatten()
+            .filter(|it| it.allows(Action::Stall) && !faults().is_narrowed(it.window.0))
+            .collect()
     }
 
     fn begin_due(&self, victim: &str, exposures: &[Exposure], observed: &Observed<'_>) {
@@ -379,6 +400,7 @@ impl Injector {
 
     fn end_if(&self, index: FaultIndex, selects: impl FnOnce(WindowId) -> bool) {
         if self.get(index).end_if(self.now(), selects) {
+            self.ends.send_replace(());
             self.finish_reactions();
             self.restart_recording(index);
         }
@@ -423,6 +445,12 @@ impl Injector {
     fn indexed(&self) -> impl Iterator<Item = (FaultIndex, &Scheduled)> {
         (0..).map(FaultIndex).zip(&self.faults)
     }
+}
+
+/// A kubelet also writes real files, but only to provide volumes. Our etcd has its own tests of torn writes.
+fn is_counted(event: &IoEvent) -> bool {
+    !matches!(event.operation, Operation::FileChange(_) | Operation::SyncStart)
+        || user_code().runs_in(event.process)
 }
 
 /// Returns those whose windows are not narrowed to other places, if there are any.

@@ -8,9 +8,7 @@ use std::time::Duration;
 use harness_sim::ProcessId;
 use harness_vtime::{Author, Child, Mechanism, Verdict, Visit, Watcher};
 
-use super::windows::Exposure;
 use super::{FaultIndex, Injector, after, injector};
-use crate::faults::active::faults;
 use crate::faults::victim::Injection;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Call, Ending, Moment};
@@ -200,15 +198,5 @@ impl Watcher for Watch {
                 .into_iter()
                 .for_each(|line| report().detail(format!("  in {}", show(&line, LINE_MAX))));
         }
-    }
-}
-
-impl Injector {
-    fn stall_exposures(&self, process: ProcessId) -> Vec<Exposure> {
-        self.exposures_of(process)
-            .into_values()
-            .flatten()
-            .filter(|it| it.allows(Action::Stall) && !faults().is_narrowed(it.window.0))
-            .collect()
     }
 }

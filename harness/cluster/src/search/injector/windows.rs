@@ -45,6 +45,9 @@ impl Exposure {
     }
 
     pub fn allows(&self, action: Action) -> bool {
+        if self.victim.is_zone && !matches!(action, Action::PowerOff | Action::Isolate) {
+            return false;
+        }
         // The test's own host has no programs, and cannot lose power.
         action.kind().is_none_or(|kind| self.kinds.contains(&kind))
             && !(action.traits().stops_programs && self.victim.host == TEST_HOST)
@@ -90,7 +93,9 @@ impl Windows {
 
     pub fn all_exposures(&self) -> Exposures {
         self.exposures(|target| {
-            target.hosts().iter().flat_map(|host| Victim::all_on(target, host)).collect()
+            let (hosts, zones) =
+                (target.hosts(), target.whole_zones().into_iter().map(Victim::zone));
+            hosts.iter().flat_map(|host| Victim::all_on(target, host)).chain(zones).collect()
         })
     }
 }

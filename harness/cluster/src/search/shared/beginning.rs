@@ -25,9 +25,14 @@ impl Beginning {
             seed,
             inputs,
             crossing,
+            preemption,
+            skipped: _,
+            levels,
         } = own;
         *seed == other.seed
             && *crossing == other.crossing
+            && *preemption == other.preemption
+            && *levels == other.levels
             && *splits_reads == other.splits_reads
             && *yields_at_locks == other.yields_at_locks
             && own.has_two_processors() == other.has_two_processors()
@@ -47,6 +52,9 @@ fn beginning_depends_only_on_what_it_has_read() {
         ("tear unsynced writes", [true, true, false]),
         ("seed 3", [false; 3]),
         ("reach 2028-01-01T00:00:00Z after 1s", [false; 3]),
+        ("skip deploy", [true; 3]),
+        ("preemption 50%", [false; 3]),
+        ("with members=3", [false; 3]),
         ("split reads", [false; 3]),
         ("yield at locks", [false; 3]),
         ("stall a thread of a at its 1st write, for 1s", [false; 3]),

@@ -2,6 +2,7 @@
 //!
 //! * `trace`: what a run passes back, with the `points` at which another fault could start
 //! * `pins`: the words of the message at which a fault has started
+//! * `stalls`, `races`: where a real thread or a simulated task could be overtaken
 //! * `durations`: how long a fault at a point can last
 //! * `origin`: the run of which warm runs are copies, if they have its `beginning`
 
@@ -11,5 +12,6 @@ pub(super) mod durations;
 pub(crate) mod origin;
 pub(super) mod pins;
 pub(super) mod points;
+pub(super) mod races;
 pub(crate) mod stalls;
 pub(crate) mod trace;

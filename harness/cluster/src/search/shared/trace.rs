@@ -9,11 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::beginning::Beginning;
 use super::pins::Anchor;
 use super::points::Point;
+use super::races::Races;
 use super::stalls::{Rivals, Stalls};
 use crate::model::kinds::Chaos;
+use crate::model::member::Member;
 use crate::model::observed::Observed;
 use crate::model::outcome::{Reason, Transcript};
-use crate::model::schedule::{Ending, Moment, Schedule};
+use crate::model::schedule::{Ending, Fault, Moment, Schedule};
 use crate::model::wording::{Phrase, Wording};
 
 /// Everything that remains of a run.
@@ -65,6 +67,14 @@ pub(crate) struct Trace {
     /// Where another fault could start: anywhere in a baseline, or during the last fault and its recovery.
     pub(crate) points: Vec<Point>,
     pub(crate) stalls: Stalls,
+    pub(crate) races: Races,
+    /// The victims at the start of each window, each with the zone of its host.
+    pub(crate) victims: BTreeMap<String, String>,
+    pub(crate) operations: Vec<String>,
+    /// The faults that have started, as a cut set has them.
+    pub(crate) members: BTreeSet<Member>,
+    /// The faults of random chaos.
+    pub(crate) transcribed: Vec<Fault>,
     pub(crate) counts: Counts,
     /// The SQL that a baseline has sent where `DatabaseError` is allowed, and whether that could ever fail it.
     pub(crate) statements: BTreeMap<String, bool>,
@@ -97,7 +107,7 @@ pub(crate) struct Counts {
 impl Trace {
     /// Returns whether any fault could start in this run.
     pub fn has_points(&self) -> bool {
-        !self.points.is_empty() || self.stalls.rivals != Rivals::None
+        !self.points.is_empty() || self.stalls.rivals != Rivals::None || self.races.can_stall()
     }
 
     /// Returns whether a run with another beginning has to boot real programs again.
@@ -131,6 +141,9 @@ impl Trace {
         let is_drawn = |name: &str| self.observed.inputs.iter().any(|input| input.name == name);
         if let Some(name) = schedule.inputs.shrunk.keys().find(|name| !is_drawn(name)) {
             return Some(format!("the test did not draw the pinned input {name:?}; {remedy}"));
+        }
+        if let Some(name) = schedule.skipped.iter().find(|it| !self.operations.contains(it)) {
+            return Some(format!("the test has no operation {name:?} to skip; {remedy}"));
         }
         if let Some(index) = self.starts.iter().position(Option::is_none) {
             let fault = &schedule.faults[index];

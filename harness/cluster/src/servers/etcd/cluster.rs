@@ -25,9 +25,18 @@ pub(super) fn set_members(etcd: Etcd) {
 
 pub(crate) fn start(etcd: &Etcd) {
     state::add(Members(etcd.clone().into()));
-    for (index, (host, _)) in etcd.hosts().into_iter().enumerate() {
-        let etcd = etcd.clone();
-        units().start(&host, ETCD, move || etcd.start_member(world(), index));
-    }
+    (0..etcd.hosts().len()).for_each(|index| start_member(etcd, index));
     names().publish_program(ETCD);
+}
+
+/// A member keeps the flags of its first start, until a backup is restored.
+pub(super) fn start_member(etcd: &Etcd, index: usize) {
+    let (first, (host, _)) = (etcd.clone(), etcd.hosts().swap_remove(index));
+    units().start(&host.clone(), ETCD, move || {
+        let now = members();
+        match now.hosts().iter().position(|(own, _)| *own == host) {
+            Some(index) if now.restores > first.restores => now.start_member(world(), index),
+            _ => first.start_member(world(), index),
+        }
+    });
 }

@@ -22,7 +22,8 @@ const STATUS_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
 /// A simple etcd client for checking that the cluster works. See [`Sim::etcd`](crate::Sim::etcd).
 ///
-/// It finds a responsive member and retries for 15 s, so a leader election does not cause an error.
+/// It finds a responsive member and retries for 15 s, so a leader election does not cause an error. It
+/// retries for longer if the [election timeout](super::Etcd::election_timeout) is raised.
 #[derive(Debug)]
 pub struct Etcdctl(());
 
@@ -92,12 +93,14 @@ impl Etcdctl {
         &self,
         attempt: impl Fn(Member) -> F,
     ) -> Result<T> {
-        let (env, deadline) = (user_code().env(), Instant::now() + RETRY_PERIOD);
+        // An election takes up to two timeouts, and can be repeated. Our own limits are for one of 1 s.
+        let extra = 4 * members().election_timeout.saturating_sub(Duration::from_secs(1));
+        let (env, deadline) = (user_code().env(), Instant::now() + RETRY_PERIOD + extra);
         let mut limit = STATUS_TIMEOUT;
         loop {
             let etcd = members();
             let result = match etcd.responsive(&env, world(), limit).await.into_iter().next() {
-                Some(member) => timeout(REQUEST_TIMEOUT, attempt(member)).await.ok(),
+                Some(member) => timeout(REQUEST_TIMEOUT + extra, attempt(member)).await.ok(),
                 None => None,
             };
             let result = result.unwrap_or_else(|| Err(unavailable("no response from etcd")));

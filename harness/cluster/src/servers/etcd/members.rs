@@ -31,6 +31,11 @@ pub struct Etcd {
     zones: usize,
     profile: Profile,
     pub(crate) generation: Generation,
+    pub(super) election_timeout: Duration,
+    /// `None` for the default of the release.
+    pre_vote: Option<bool>,
+    /// The number of restored backups. Each has a new data directory.
+    pub(super) restores: usize,
 }
 
 impl Etcd {
@@ -48,6 +53,9 @@ impl Etcd {
             zones: 1,
             profile: Profile::V3_4,
             generation: Generation::Grpc127,
+            election_timeout: Duration::from_secs(1),
+            pre_vote: None,
+            restores: 0,
         }
     }
 
@@ -80,6 +88,25 @@ impl Etcd {
     #[track_caller]
     pub fn client(self, generation: &str) -> Self {
         Etcd { generation: parse_version(generation), ..self }
+    }
+
+    /// Sets `--election-timeout`. The default is 1 s, and the heartbeat interval is always 100 ms.
+    ///
+    /// # Panics
+    /// Unless it is between 500 ms and 50 s, because etcd would not start.
+    #[track_caller]
+    pub fn election_timeout(self, election_timeout: Duration) -> Self {
+        assert!(
+            (500..=50_000).contains(&election_timeout.as_millis()),
+            "the election timeout must be between 500ms and 50s, not {election_timeout:?}"
+        );
+        Etcd { election_timeout, ..self }
+    }
+
+    /// Sets `--pre-vote`, with which a member that was cut off does not depose the leader when it returns. By default,
+    /// it is on for 3.4, and off for the older releases, which did not have it.
+    pub fn pre_vote(self, pre_vote: bool) -> Self {
+        Etcd { pre_vote: Some(pre_vote), ..self }
     }
 
     /// Returns the cluster with one more member, which joins the running ones.
@@ -118,9 +145,17 @@ impl Etcd {
     /// Starts or restarts a member.
     #[doc(hidden)]
     pub fn start_member(&self, world: World, index: usize) -> Process {
-        let members =
-            Vec::from_iter(self.hosts().into_iter().map(|(host, _)| (world.ip(&host), host)));
+        let members = self.addresses(world);
         world.start(&members[index].1, "etcd", self.program(&members, index))
+    }
+
+    pub(super) fn addresses(&self, world: World) -> Vec<(IpAddr, String)> {
+        self.hosts().into_iter().map(|(host, _)| (world.ip(&host), host)).collect()
+    }
+
+    /// Returns the same members as a new cluster, in new data directories.
+    pub(super) fn restored(self) -> Self {
+        Etcd { restores: self.restores + 1, initial_state: InitialState::New, ..self }
     }
 
     /// Returns the index of the leader, if it responds.
@@ -135,6 +170,14 @@ impl Etcd {
         members: &[(IpAddr, String)],
         index: usize,
     ) -> impl Fn(Env) -> BoxFuture<'static, Result<(), String>> + use<> {
+        let config = self.config(members, index);
+        move |env| {
+            let member = server::run(env.clone(), config.clone(), env.terminated());
+            Box::pin(async { member.await.map_err(|error| error.to_string()) })
+        }
+    }
+
+    pub(super) fn config(&self, members: &[(IpAddr, String)], index: usize) -> server::Config {
         let (ip, name) = &members[index];
         let mut config = server::Config::new(
             name,
@@ -145,10 +188,12 @@ impl Etcd {
         config.initial_state = self.initial_state;
         config.initial_cluster =
             members.iter().map(|(ip, name)| (name.clone(), (*ip, PEER_PORT).into())).collect();
-        move |env| {
-            let member = server::run(env, config.clone(), std::future::pending());
-            Box::pin(async { member.await.map_err(|error| error.to_string()) })
+        config.election = self.election_timeout;
+        config.pre_vote = self.pre_vote.unwrap_or(config.pre_vote);
+        if self.restores > 0 {
+            config.data_dir = format!("{name}-restored-{}.etcd", self.restores).into();
         }
+        config
     }
 
     /// Returns the members that report their status in time. The leader with the highest term comes

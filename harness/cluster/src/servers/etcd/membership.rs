@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness_sim::World;
 
-use super::cluster::{ETCD, members, set_members};
+use super::cluster::{ETCD, members, set_members, start_member};
 use super::etcdctl::{failed, unavailable};
 use super::members::PEER_PORT;
 use super::{Client, Etcdctl};
@@ -42,7 +42,7 @@ impl Etcdctl {
             return Err("add one etcd member at a time".into());
         }
         set_members(grown.clone());
-        units().start(&host, ETCD, move || grown.start_member(world(), grown.hosts().len() - 1));
+        start_member(&grown, grown.hosts().len() - 1);
         names().publish_program(ETCD);
         report().note(format!("add {host} to etcd"));
         eventually(JOIN_TIMEOUT, async || self.check_joined(&host).await).await?;

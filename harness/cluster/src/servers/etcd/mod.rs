@@ -3,6 +3,7 @@
 //! The members speak etcd's gRPC API on port 2379, so any etcd client works. Give it
 //! [`Etcdctl::urls`]. The name `etcd-1` resolves to the first member, and `etcd` to all of them.
 
+mod backup;
 pub(crate) mod cluster;
 mod etcdctl;
 mod members;
@@ -10,6 +11,7 @@ mod membership;
 
 /// The requests and responses of etcd's API.
 pub use anatomy_proto::etcdserverpb as proto;
+pub use backup::Backup;
 pub use etcdctl::Etcdctl;
 pub use members::Etcd;
 pub use mini_etcd::client::{Client, Code};

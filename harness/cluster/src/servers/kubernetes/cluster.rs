@@ -17,19 +17,30 @@ use super::routes::Routes;
 use crate::hosts::launch::Main;
 use crate::state;
 
+const ZONES: [&str; 3] = ["a", "b", "c"];
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     pub version: Version,
     pub nodes: u8,
+    pub apiservers: u8,
 }
 
 impl Settings {
     pub fn machines(self) -> impl Iterator<Item = MachineSpec> {
-        let nodes = (1..=self.nodes).zip(["a", "b", "c"].into_iter().cycle());
+        let nodes = (1..=self.nodes).zip(ZONES.into_iter().cycle());
         let node = |(number, zone)| {
             MachineSpec::new(node_name(number)).zone(zone).pod_ips(pod_addresses(number))
         };
-        [MachineSpec::new(CONTROL_PLANE)].into_iter().chain(nodes.map(node))
+        let apiservers = self.apiserver_hosts().into_iter().zip(ZONES.into_iter().cycle());
+        let apiservers = apiservers.map(|(host, zone)| MachineSpec::new(host).zone(zone));
+        [MachineSpec::new(CONTROL_PLANE)].into_iter().chain(nodes.map(node)).chain(apiservers)
+    }
+
+    /// A single apiserver has no host of its own.
+    pub fn apiserver_hosts(self) -> Vec<String> {
+        let numbers = (1..=self.apiservers).filter(|_| self.apiservers > 1);
+        numbers.map(|number| format!("apiserver-{number}")).collect()
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::cluster::Exec;
-use crate::faults::process::request_stop;
+use crate::faults::process::{Stopper, request_stop};
 use crate::state::report::fail_as_inconclusive;
 use crate::state::world;
 
@@ -54,7 +54,7 @@ impl Instance for Container {
     }
 
     fn terminate(&self) {
-        request_stop(&self.process);
+        request_stop(&self.process, Stopper::Kubelet);
     }
 
     fn kill(&self) {

@@ -91,7 +91,12 @@ impl Services for ClusterServices {
         let Some(service) = routes.objects.service_at(to) else { return Some(to) };
         let flow = Flow { from, to, is_udp };
         let backend = routes.balancer.pick(&routes.objects, &service, flow, former)?;
-        Some(if backend == apiserver(world()) { (backend.ip(), TLS_PORT).into() } else { backend })
+        let is_api = accessors::key(&service) == "default/kubernetes";
+        Some(if is_api || backend == apiserver(world()) {
+            (world().ip(CONTROL_PLANE), TLS_PORT).into()
+        } else {
+            backend
+        })
     }
 
     fn kubeconfig(&self, pod: Option<&Pod>) -> Option<Kubeconfig> {

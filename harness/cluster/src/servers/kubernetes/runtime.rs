@@ -13,7 +13,7 @@ use mini_apiserver::kubelet::{Runtime, Sandbox};
 
 use super::cluster::{Kubernetes, kubernetes};
 use super::engine::NodeEngine;
-use crate::faults::process::stop_gracefully;
+use crate::faults::process::{Stopper, stop_gracefully};
 use crate::hosts::launch::{Address, start_user_process};
 use crate::hosts::unit::Unit;
 use crate::hosts::units::units;
@@ -74,7 +74,7 @@ impl Runtime for Functions {
         let Some(process) = self.pods.lock().get(uid).cloned() else {
             return self.default.stop(uid, grace);
         };
-        let stopped = stop_gracefully(process.clone(), grace);
+        let stopped = stop_gracefully(process.clone(), grace, Stopper::Kubelet);
         Box::pin(async move {
             stopped.await;
             units().retire(&process);

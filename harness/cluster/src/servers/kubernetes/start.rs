@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness_http::balancer::{self, Backends};
 use mini_apiserver::Version;
+use mini_apiserver::cluster::Program;
 use mini_apiserver::rest_client::accessors;
 use mini_etcd::client::Direction;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{Kubernetes, Settings, kubernetes};
 use super::kubectl::Kubectl;
-use super::layout::{self, CONTROL_PLANE, node_name};
+use super::layout::{self, APISERVER_PORT, CONTROL_PLANE, node_name};
 use super::proxy::ClusterServices;
 use super::runtime::Functions;
 use super::{access, dns};
@@ -22,6 +24,8 @@ use crate::servers::etcd::cluster::members;
 use crate::state::report::{Effect, Shown, report};
 use crate::state::{self, world};
 
+const BALANCER: &str = "load-balancer";
+
 /// Kubernetes 1.7 reads all Endpoints every 30 s, so calls overlap at least that often.
 const RACE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -29,7 +33,7 @@ const RACE_TIMEOUT: Duration = Duration::from_secs(90);
 const LEGACY_TOKEN: &str = "/api/v1/namespaces/default/secrets/default-token";
 
 /// Returns once all nodes are ready.
-pub(crate) async fn start(Settings { version, nodes }: Settings) -> Result {
+pub(crate) async fn start(settings @ Settings { version, nodes, .. }: Settings) -> Result {
     state::add(Kubernetes::new(version));
     provide(&ClusterServices);
     let mut description = layout::describe(world(), nodes, Some(&members())).release(version);
@@ -38,6 +42,10 @@ pub(crate) async fn start(Settings { version, nodes }: Settings) -> Result {
         access::create_api_certificate(&mut description)?;
     }
     for mut program in description.programs() {
+        if program.name == "kube-apiserver" && settings.apiservers > 1 {
+            start_apiservers(&settings.apiserver_hosts(), &program);
+            continue;
+        }
         let host = program.node.map_or(CONTROL_PLANE.to_owned(), node_name);
         if let Some(number) = program.node {
             let runtime = |default| Arc::new(Functions::new(&host, default)) as _;
@@ -56,6 +64,18 @@ pub(crate) async fn start(Settings { version, nodes }: Settings) -> Result {
             return Ok(());
         }
     }
+}
+
+fn start_apiservers(hosts: &[String], program: &Program) {
+    for host in hosts {
+        let (own, program) = (host.clone(), program.clone());
+        units().start(host, program.name, move || layout::start(world(), &own, &program));
+    }
+    let addresses = Vec::from_iter(hosts.iter().map(|it| (world().ip(it), APISERVER_PORT).into()));
+    units().start(CONTROL_PLANE, BALANCER, move || {
+        let backends = Backends::new(&addresses);
+        world().start(CONTROL_PLANE, BALANCER, |env| balancer::serve(env, APISERVER_PORT, backends))
+    });
 }
 
 /// See [`Sim::restart_etcd_with_race`](crate::Sim::restart_etcd_with_race).

@@ -10,7 +10,7 @@ use super::Program;
 use super::driver::{self, Purpose};
 use super::drives::{Programs, programs};
 use super::start::Start;
-use crate::faults::process::{GRACE, stop_gracefully};
+use crate::faults::process::{GRACE, Stopper, stop_gracefully};
 use crate::hosts::launch::{erase, start_host};
 use crate::hosts::units::units;
 use crate::state;
@@ -70,7 +70,7 @@ pub(crate) async fn replace(host: &str, mut program: Program) {
     // A fault can restart the host meanwhile.
     let starting = install(host, program);
     unit.is_stopping.set(true);
-    stop_gracefully(unit.process(), GRACE).await;
+    stop_gracefully(unit.process(), GRACE, Stopper::Test).await;
     units().relaunch(&unit);
     if gets_ready {
         starting.await;

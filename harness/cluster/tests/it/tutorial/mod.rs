@@ -4,6 +4,7 @@ mod cluster;
 mod health;
 mod rollout;
 mod shop;
+mod storm;
 
 fn rust_blocks(page: &str) -> Vec<&str> {
     page.split("```").filter_map(|block| block.strip_prefix("rust\n")).collect()
@@ -42,4 +43,13 @@ fn pods_page_shows_these_tests() {
     let page = include_str!("../../../../../docs/library/pods.md");
     assert_eq!(rust_blocks(page), [include_str!("rollout.rs"), include_str!("shop.rs")]);
     assert!(page.contains(include_str!("web.yaml")));
+}
+
+#[test]
+fn studies_page_shows_this_test() {
+    let page = include_str!("../../../../../docs/library/studies.md");
+    assert_eq!(
+        rust_blocks(page)[..3].join("\n"),
+        include_str!("storm.rs").replace("#[ignore = \"slow\"]\n", "")
+    );
 }

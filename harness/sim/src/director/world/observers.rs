@@ -6,7 +6,7 @@ use super::World;
 use crate::fabric::capture::{self, Captured};
 use crate::logging::{log_records, logs};
 use crate::model::record::Event;
-use crate::process::{busy_loop, panics};
+use crate::process::{busy_loop, panics, stalls};
 use crate::state::io_events::{self, IoEvent};
 use crate::state::with_state;
 
@@ -24,6 +24,11 @@ impl World {
     /// Calls `listener` when a million polls have passed at one instant.
     pub fn on_busy_loop(&self, listener: fn()) {
         busy_loop::set_listener(listener);
+    }
+
+    /// Calls `listener` at each scheduling point of a simulated client. The task waits for the future that it returns.
+    pub fn on_scheduling_point(&self, listener: stalls::Listener) {
+        stalls::LISTENER.set(Some(listener));
     }
 
     /// Calls `listener` for each event that the user's code logs at INFO or above.
@@ -53,6 +58,13 @@ impl World {
         // A user's event has the id of the next recorded event, and the sort is stable.
         events.sort_by_key(|event| event.id);
         events
+    }
+
+    /// Returns the warnings and errors of the simulated servers.
+    pub fn server_warnings(&self) -> Vec<Event> {
+        let is_warning = |event: &&Event| event.level != "INFO" && !event.machine.is_empty();
+        with_state(|state| state.record.events.iter().filter(is_warning).cloned().collect())
+            .unwrap_or_default()
     }
 
     /// Installs the process's global logger. Returns false if it already has another one.

@@ -161,7 +161,7 @@ async fn ask(
     let message = format!("failed calling webhook {name:?}: {why}");
     tracing::debug!(kind = "apiserver.webhook-failed", webhook = %name, "{message}");
     if server.throttle.admit("webhook").is_some() {
-        tracing::info!(kind = "apiserver.webhook-failing", "{message}");
+        tracing::warn!(kind = "apiserver.webhook-failing", "{message}");
     }
     if webhook.ignores_failures {
         return Ok(Verdict::Allowed(Vec::new()));

@@ -30,6 +30,8 @@
 //! | `timeouts` | the same faults with durations that their runs suggest |
 //! | `combinations` | a second and a third fault, from the points of the runs that passed |
 //! | `stalls` | one stalled thread, from the points of runs that watch threads |
+//! | `races` | preemption and stalled tasks in simulated clients |
+//! | `zones` | the loss of a whole zone |
 //! | `dates` | runs in which the wall clock crosses a special moment |
 //! | `random` | schedules for other seeds, and variations without faults |
 
@@ -39,10 +41,12 @@ pub(super) mod dates;
 pub(super) mod inputs;
 mod places;
 mod planner;
+mod races;
 pub(super) mod random;
 mod singles;
 pub(super) mod stalls;
 mod timeouts;
+mod zones;
 
-pub(super) use candidate::Passed;
+pub(super) use candidate::{Passed, Planned};
 pub(super) use planner::{Planner, Terms};

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::candidate::{Candidate, Origin, Passed, Planned, action_cost};
 use super::places::{Angle, Cover, Key, Wish, for_each_wish};
+use super::races::Races;
 use super::singles::Singles;
-use super::{combinations, dates, inputs, random, timeouts};
+use super::{combinations, dates, inputs, random, timeouts, zones};
 use crate::model::kinds::Action;
 use crate::model::place::Place;
 use crate::model::schedule::{Call, Fault, Moment, Schedule};
@@ -31,6 +33,8 @@ const ORDERS_MAX: usize = 120;
 const FIRST_ORDERS: u32 = 6;
 /// Pairs and triples are planned again after this many runs, or as many as they have had.
 const BATCH_MIN: usize = 12;
+/// The distance from the first seed at which those of the races begin.
+const RACE_SEEDS: usize = 1000;
 
 /// The settings of a [`Planner`].
 #[derive(Clone, Copy)]
@@ -55,6 +59,7 @@ pub(in crate::search::driver) struct Planner {
     /// The places of the baselines, each with its contexts.
     routine: BTreeMap<Place, BTreeSet<u64>>,
     singles: Singles,
+    races: Races,
     /// The next schedules of the stages that plan in batches, the best last.
     batches: BTreeMap<Stage, Vec<Planned>>,
     /// The runs that have passed with one fault, and with two.
@@ -83,6 +88,7 @@ impl Planner {
         let (first, singles) = (baselines[0].clone(), Singles::new(terms.durations));
         let mut planner = Planner {
             terms,
+            races: Races::new(&first, terms.durations, terms.part),
             first,
             places,
             contexts,
@@ -130,7 +136,10 @@ impl Planner {
                 idle.insert(stage);
                 continue;
             };
-            if self.is_new(&planned.schedule) {
+            if stage == Stage::Races && !self.is_new(&planned.schedule) {
+                // Without other seeds, it has only a few schedules.
+                idle.insert(stage);
+            } else if self.is_new(&planned.schedule) {
                 self.taken.insert(hash(&planned.schedule), false);
                 self.clocks.insert(stage, time);
                 self.now = time;
@@ -157,9 +166,11 @@ impl Planner {
             Stage::Inputs => Some(inputs::with_seed(&first.schedule, seed_at(next_input?)).into()),
             // Each would boot the programs again, and some random schedules have the same options.
             Stage::Variations if first.trace.boots_programs() => None,
-            Stage::Variations => Some(
-                random::variation(&first.schedule, seed, part.position(variations + turns)).into(),
-            ),
+            Stage::Variations => {
+                Some(random::variation(&first, seed, part.position(variations + turns)).into())
+            }
+            Stage::Races => self.races.take(&first, turns, seed_at(RACE_SEEDS)).map(Planned::from),
+            Stage::Random if first.trace.points.is_empty() => None,
             Stage::Random => {
                 Some(random::schedule(&first.schedule, &first.trace, durations, seed_at(1)).into())
             }
@@ -213,8 +224,10 @@ impl Planner {
         match (stage, &run.schedule.faults[..]) {
             (Stage::Inputs, _) => self.add_baseline(&run, Part::WHOLE),
             (Stage::Dates | Stage::Variations | Stage::Random, _) => {}
+            (Stage::Races, _) => self.races.learn(&self.first.trace, &run),
             (_, faults) => {
                 if let [fault] = faults {
+                    self.races.learn(&self.first.trace, &run);
                     self.singles.learn(fault, run.trace.behaviour);
                 }
                 if faults.len() < FAULTS_MAX && has_all_faults {
@@ -250,7 +263,13 @@ impl Planner {
             }
         });
         self.add_kinds(run, part);
+        self.add_idle_victims(run, part);
         self.add_orders(run, part);
+        for planned in zones::outages(run, durations) {
+            let faults = &planned.schedule.faults;
+            let key = Key::without_place(Angle::Other(faults[0].action, None), hash(faults));
+            self.places.offer(key, part, || planned);
+        }
     }
 
     fn add_kinds(&mut self, run: &Passed, part: Part) {
@@ -286,6 +305,24 @@ impl Planner {
                     overlaps: false,
                 };
                 self.places.offer_fault(key, part, &candidate, durations);
+            }
+        }
+    }
+
+    /// A victim that handles no request under chaos has no place, but its restart can still break later requests.
+    fn add_idle_victims(&mut self, run: &Passed, part: Part) {
+        let (durations, points) = (self.terms.durations, &run.trace.points);
+        let busy = BTreeSet::from_iter(
+            points.iter().filter(|it| !it.spots.is_empty()).map(|it| &it.victim),
+        );
+        let starts = points.iter().filter(|it| it.moment == Moment::Time(Duration::ZERO));
+        for point in starts.filter(|it| !busy.contains(&it.victim) && !busy.is_empty()) {
+            let choices = durations.choices(point, &run.trace);
+            if let Some(choice) = choices.into_iter().find(|it| it.action.is_crash()) {
+                let crash =
+                    Candidate { base: &run.schedule, point, choice, cost: 1, overlaps: false };
+                let key = Key::without_place(Angle::Crash, hash(&point.victim));
+                self.places.offer_fault(key, part, &crash, durations);
             }
         }
     }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use harness_env::Rng;
 
-use super::inputs;
+use super::candidate::Passed;
+use super::{inputs, races};
 use crate::model::inputs::Inputs;
 use crate::model::kinds::Action;
 use crate::model::schedule::{Damage, Fault, Moment, Schedule};
@@ -77,11 +78,18 @@ pub(crate) fn schedule(
         damage: (has_power_loss && rng.chance(0.25)).then_some(Damage::Zeros),
         seed: Some(seed),
         inputs: if keeps_inputs { base.inputs.clone() } else { Inputs::default() },
+        preemption: races::preemption(baseline, rng.bits() as usize),
+        ..base.clone()
     }
 }
 
-/// Returns a run without faults, but with split reads and extra yields. The first one has the baseline's seed.
-pub(crate) fn variation(base: &Schedule, seed: u64, index: usize) -> Schedule {
+/// Returns a run without faults, but with split reads, extra yields and preemption. The first one has the baseline's seed.
+pub(crate) fn variation(
+    Passed { schedule: base, trace, .. }: &Passed,
+    seed: u64,
+    index: usize,
+) -> Schedule {
     let seed = if index == 0 { base.seed } else { Some(seed.wrapping_add(index as u64)) };
-    Schedule { splits_reads: true, yields_at_locks: true, seed, ..base.clone() }
+    let preemption = races::preemption(trace, index);
+    Schedule { splits_reads: true, yields_at_locks: true, preemption, seed, ..base.clone() }
 }

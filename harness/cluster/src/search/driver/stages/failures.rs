@@ -1,23 +1,55 @@
 //! Confirms, shrinks and reports the failures of a search.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::atomic::Ordering;
 
-use super::Searcher;
+use super::{Job, Searcher};
 use crate::model::config::Detail;
-use crate::model::outcome::{Reason, not_deterministic};
+use crate::model::kinds::Chaos;
+use crate::model::member::Member;
+use crate::model::outcome::Reason;
 use crate::model::schedule::Schedule;
+use crate::model::symptom::Symptom;
 use crate::search::driver::finding::{Finding, Kind, Limit};
 use crate::search::driver::plan::dates;
 use crate::search::driver::shrink::{Failing, shrink};
 use crate::search::driver::trial::{INTERRUPTED, Status, Trial, Verdict};
+use crate::search::shared::trace::Trace;
+
+/// A failure with what its minimal schedule needs.
+#[derive(Clone)]
+pub(in crate::search::driver) struct Known {
+    symptom: Symptom,
+    kinds: BTreeSet<Chaos>,
+    members: BTreeSet<Member>,
+}
+
+impl Known {
+    pub fn new(symptom: Symptom, trace: &Trace) -> Self {
+        Known { symptom, kinds: trace.kinds(), members: trace.members.clone() }
+    }
+}
 
 impl Searcher<'_> {
     pub(super) fn is_new_failure(&self, trial: &Trial) -> bool {
         let Some(symptom) = trial.symptom() else { return false };
-        // Further faults in the same run do not make it another failure.
-        let kinds = trial.trace.kinds();
-        !self.known.iter().any(|known| known.0 == symptom && known.1.is_subset(&kinds))
+        // Further faults in the same run do not make it another failure. In a study, other victims do.
+        let own = Known::new(symptom, &trial.trace);
+        let is_contained = |known: &Known| match self.task.job {
+            Job::CutSets(_) => known.members.is_subset(&own.members),
+            _ => known.kinds.is_subset(&own.kinds),
+        };
+        !self.known.iter().any(|known| known.symptom == own.symptom && is_contained(known))
+    }
+
+    pub(super) fn shrink(&mut self, schedule: &Schedule) -> ControlFlow<()> {
+        let trial = self.run_in_time(schedule, Detail::RESULT)?;
+        self.count_first(&trial);
+        match trial.symptom() {
+            Some(_) => self.investigate(Failing { schedule: schedule.clone(), trial }),
+            None => Continue(()),
+        }
     }
 
     /// Shrinks a failure, and reports it from one more run.
@@ -57,7 +89,7 @@ impl Searcher<'_> {
         // After an interruption, the report has to do without the messages.
         let again = again.unwrap_or_else(|| minimal.trial.clone());
         self.check_repeats(&schedule, &minimal.trial, &again)?;
-        self.known.extend(symptom.map(|symptom| (symptom, minimal.trial.trace.kinds())));
+        self.known.extend(symptom.map(|symptom| Known::new(symptom, &minimal.trial.trace)));
         let end = self.report(kind, &schedule, again.reason().cloned(), &again);
         let finding = self.outcome.findings.last().filter(|_| end.is_break());
         if finding.is_none_or(executor.on_finding) { Continue(()) } else { end }
@@ -79,9 +111,7 @@ impl Searcher<'_> {
         first: &Trial,
         again: &Trial,
     ) -> ControlFlow<()> {
-        let shares_memory = self.executor.shares_memory();
-        let failure =
-            first.difference(again).map(|difference| not_deterministic(&difference, shares_memory));
+        let failure = self.executor.explain_difference(schedule, first, again);
         self.report(Kind::Unusable, schedule, failure, first)
     }
 

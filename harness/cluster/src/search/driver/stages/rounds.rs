@@ -5,7 +5,7 @@ use std::ops::ControlFlow::{self, Continue};
 use super::Searcher;
 use crate::model::config::Detail;
 use crate::search::driver::plan::stalls::Unplanned;
-use crate::search::driver::plan::{Passed, Planner, Terms};
+use crate::search::driver::plan::{Passed, Planned, Planner, Terms};
 use crate::search::driver::shares::{FIRST_STALLS, ROUND_MIN, STALLS, Stage, share};
 use crate::search::shared::stalls::Rivals;
 
@@ -19,7 +19,7 @@ impl Searcher<'_> {
     ) -> ControlFlow<()> {
         let (first, end) = (baselines[0].clone(), self.left - runs);
         let mut stalls = Unplanned::new(terms.durations, terms.part, first.trace.points.is_empty());
-        if first.trace.points.is_empty() {
+        if first.trace.points.is_empty() && !first.trace.races.can_stall() {
             return self.begin_stalls(&first, &mut stalls, runs);
         }
         let has_threads = first.trace.stalls.rivals == Rivals::Threads;
@@ -35,7 +35,12 @@ impl Searcher<'_> {
             } else {
                 self.warm_up(&first.schedule, &first.trace);
                 let count = share(used, 25).max(ROUND_MIN).min(left - blocks[0].min(left - 1));
-                let result = self.run_round(&mut planner, count);
+                let round = planner.plan(count);
+                if round.is_empty() {
+                    // Only stalls are allowed, and all have run.
+                    break;
+                }
+                let result = self.run_round(&mut planner, round);
                 if result.is_break() {
                     self.count_coverage(&planner);
                     return result;
@@ -46,15 +51,18 @@ impl Searcher<'_> {
         Continue(())
     }
 
-    fn run_round(&mut self, planner: &mut Planner, count: usize) -> ControlFlow<()> {
-        let round = planner.plan(count);
-        assert!(!round.is_empty(), "random schedules never run out");
+    fn run_round(
+        &mut self,
+        planner: &mut Planner,
+        round: Vec<(Stage, Planned)>,
+    ) -> ControlFlow<()> {
         let schedules = Vec::from_iter(round.iter().map(|(_, planned)| planned.schedule.clone()));
         let traces = self.run(&schedules, Detail::POINTS)?;
         for ((stage, planned), trace) in round.into_iter().zip(traces) {
             let summary = &mut self.outcome.summary;
             match (stage, planned.schedule.fault_count()) {
                 (Stage::Inputs, _) => {}
+                (Stage::Races, _) => summary.races += 1,
                 (Stage::Dates, _) => summary.dates.tried += 1,
                 (_, 2..) if planned.schedule.kinds().is_empty() && stage == Stage::Places => {
                     summary.orders.tried += 1

@@ -26,10 +26,12 @@ struct Backend {
 
 /// Whether a healthy backend gets new connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub enum Standing {
+    /// It does.
     Preferred,
     /// Only while no preferred backend is healthy.
     LastResort,
+    /// It does not.
     Excluded,
 }
 
@@ -43,10 +45,11 @@ struct Balance {
 
 /// The backends of a load balancer with their health. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Backends(Arc<Lock<Balance>>);
+pub struct Backends(Arc<Lock<Balance>>);
 
 impl Backends {
-    pub(crate) fn new(addresses: &[SocketAddr]) -> Self {
+    /// Returns backends that count as healthy until checks fail.
+    pub fn new(addresses: &[SocketAddr]) -> Self {
         let backend =
             |address: &SocketAddr| Backend { address: *address, healthy: true, against: 0 };
         let backends = addresses.iter().map(backend).collect();
@@ -55,29 +58,26 @@ impl Backends {
     }
 
     /// Sets the function that ranks the backend with an index, for each new connection.
-    pub(crate) fn with_standing(
-        self,
-        standing: impl Fn(usize) -> Standing + Send + 'static,
-    ) -> Self {
+    pub fn with_standing(self, standing: impl Fn(usize) -> Standing + Send + 'static) -> Self {
         self.0.lock().standing = Box::new(standing);
         self
     }
 
     /// Whether the backend `n` has an open connection.
-    pub(crate) fn is_in_use(&self, n: usize) -> bool {
+    pub fn is_in_use(&self, n: usize) -> bool {
         let balance = self.0.lock();
         balance.open.iter().any(|(_, backend)| *backend == balance.backends[n].address)
     }
 
     /// Returns the backend of the oldest open connection from an address.
-    pub(crate) fn first_of(&self, client: IpAddr) -> Option<usize> {
+    pub fn first_of(&self, client: IpAddr) -> Option<usize> {
         let balance = self.0.lock();
         let (_, backend) = balance.open.iter().find(|(from, _)| from.ip() == client)?;
         balance.backends.iter().position(|it| it.address == *backend)
     }
 
     /// Whether the backend `n` passes its health checks.
-    pub(crate) fn is_healthy(&self, n: usize) -> bool {
+    pub fn is_healthy(&self, n: usize) -> bool {
         self.0.lock().backends[n].healthy
     }
 }
@@ -86,7 +86,7 @@ impl Backends {
 ///
 /// # Errors
 /// The port is in use.
-pub(crate) async fn serve(env: Env, port: u16, Backends(balance): Backends) -> Result<(), String> {
+pub async fn serve(env: Env, port: u16, Backends(balance): Backends) -> Result<(), String> {
     let tasks = env.tasks();
     let count = balance.lock().backends.len();
     (0..count).for_each(|n| tasks.spawn(check(env.clone(), balance.clone(), n)));
