@@ -44,8 +44,11 @@ def serve() -> None:
     unary = grpc.unary_unary_rpc_method_handler
     methods = {"Put": unary(put), "Get": unary(get), "Closed": unary(closed)}
     methods["Echo"] = grpc.stream_stream_rpc_method_handler(echo)
-    server = grpc.server(ThreadPoolExecutor(2), options=[("grpc.max_concurrent_streams", 2)])
-    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("Store", methods)])
+    limit = ("grpc.max_concurrent_streams", 2)
+    server = grpc.server(ThreadPoolExecutor(2), options=[limit])
+    server.add_generic_rpc_handlers(
+        [grpc.method_handlers_generic_handler("Store", methods)]
+    )
     server.add_insecure_port("0.0.0.0:9090")
     server.start()
     server.wait_for_termination()
@@ -61,7 +64,9 @@ def test() -> None:
     channel = grpc.insecure_channel("127.0.0.1:9090")
     grpc.channel_ready_future(channel).result()
     burst = [channel.unary_unary("/Store/Find").future(b"") for _ in range(4)]
-    assert {call.exception().code() for call in burst} == {grpc.StatusCode.UNIMPLEMENTED}
+    assert {call.exception().code() for call in burst} == {
+        grpc.StatusCode.UNIMPLEMENTED
+    }
     messages = [b"first", LARGE, b"last"]
     assert list(channel.stream_stream("/Store/Echo")(slowly(messages))) == messages
     key = uuid.uuid4().hex.encode()

@@ -92,7 +92,10 @@ fn schedule_of_random_chaos_strikes_the_same_calls_and_operations() {
         let test = async |sim: Sim| {
             sim.chaos("etcd", &[kind]);
             let began = sim.elapsed();
-            sim.meanwhile("note", async move || Ok(sim.note("operation", ())));
+            sim.meanwhile("note", async move || {
+                sim.note("operation", ());
+                Ok(())
+            });
             for _ in 0..5 {
                 _ = sim.etcd().put("key", "value").await;
             }

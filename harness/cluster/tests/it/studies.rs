@@ -76,7 +76,10 @@ async fn cache(sim: Sim) -> Result {
     let done = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
     let operations = ["drop-table", "rename-table", "rotate-logs", "warm-up"].map(|name| {
         let done = done.clone();
-        sim.meanwhile(name, async move || Ok(done.borrow_mut().push(name)))
+        sim.meanwhile(name, async move || {
+            done.borrow_mut().push(name);
+            Ok(())
+        })
     });
     sleep(secs(1)).await;
     sim.heal();
@@ -116,7 +119,10 @@ fn operations_that_fail_without_a_fault_hide_no_other_set() {
         let done = std::rc::Rc::new(std::cell::Cell::new(0));
         for (name, bit) in [("one", 1), ("two", 2), ("three", 4)] {
             let done = done.clone();
-            sim.meanwhile(name, async move || Ok(done.update(|it| it | bit)));
+            sim.meanwhile(name, async move || {
+                done.update(|it| it | bit);
+                Ok(())
+            });
         }
         sleep(secs(1)).await;
         sim.heal();
